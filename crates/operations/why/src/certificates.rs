@@ -13,7 +13,7 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
         let member = entry.member.as_str();
         match &entry.event {
             Event::TlsFailed { peer, error } => {
-                drop(failures.insert((member, peer.as_str()), (entry.at, error.as_str())))
+                failures.insert((member, peer.as_str()), (entry.at, error.as_str()));
             }
             Event::TlsFailureEnded { peer } => {
                 failures.retain(|&pair, _| pair != (member, peer) && pair != (peer, member))

@@ -33,7 +33,7 @@ pub(super) fn full_at(journals: &Journals, at: Timestamp) -> BTreeMap<&str, &Ent
             Event::DiskFull { .. } => drop(full.insert(entry.member.as_str(), entry)),
             // A process that starts on a full disk reports it again.
             Event::DiskFreed { .. } | Event::Started { .. } => {
-                drop(full.remove(entry.member.as_str()))
+                full.remove(entry.member.as_str());
             }
             _ => {}
         }

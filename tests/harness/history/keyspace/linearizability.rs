@@ -170,7 +170,7 @@ impl IndeterminateWrites {
             for step in operation.call.steps() {
                 match *step {
                     Step::Put { value, .. } => {
-                        drop(indeterminate.puts.insert(value, operation.invoked_at))
+                        indeterminate.puts.insert(value, operation.invoked_at);
                     }
                     Step::Delete { from, to } => {
                         indeterminate.deletes.push((from, to, operation.invoked_at))

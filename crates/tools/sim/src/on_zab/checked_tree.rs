@@ -409,7 +409,7 @@ impl StateMachine for CheckedTree {
     ) -> znodes::Txn {
         match request.op {
             WriteOp::CreateSession { timeout } => {
-                drop(self.last_active.insert(request.session, (self.now, millis(timeout))))
+                self.last_active.insert(request.session, (self.now, millis(timeout)));
             }
             WriteOp::CloseSession => drop(self.closing.insert(request.session)),
             _ => {}

@@ -87,7 +87,7 @@ impl ClientOrPeerSocket {
         match self {
             // Ignore the error: the other side may have closed already.
             ClientOrPeerSocket::Plain(socket) => {
-                drop(rustix::net::shutdown(socket, rustix::net::Shutdown::Write))
+                let _ = rustix::net::shutdown(socket, rustix::net::Shutdown::Write);
             }
             ClientOrPeerSocket::Secure(secure) => secure.0.shutdown_write(),
         }
