@@ -190,7 +190,9 @@ impl<P: Protocol> World<P> {
     ) -> Result<Option<Ticket>, Box<dyn Error>> {
         let synced = self.member_mut(id)?.disk.sync(count);
         let ticket = synced.last().map(|persist| persist.ticket);
-        if let Some(ticket) = ticket.filter(|_| self.is_replicated()) {
+        if let Some(ticket) = ticket
+            && self.is_replicated()
+        {
             self.reports.report(|checker| checker.synced(member_index(id), ticket));
             return Ok(Some(ticket));
         }

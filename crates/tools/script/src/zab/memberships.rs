@@ -88,7 +88,7 @@ pub(super) fn save_lists(
         return;
     }
     if let Some(checker) = checker
-        .filter(|_| persisted.first().is_none_or(|it| it.configuration != *core.configuration()))
+        && persisted.first().is_none_or(|it| it.configuration != *core.configuration())
     {
         checker.borrow_mut().add_configuration(core.configuration().clone());
     }

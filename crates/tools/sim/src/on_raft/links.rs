@@ -289,7 +289,8 @@ fn replace_half_open_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, p
         .links
         .connected_to(member, peer)
         .filter(|&incarnation| !world.is_running(peer, incarnation));
-    if let Some(peer_incarnation) = previous.filter(|_| !world.plan.is_enabled(Fault::LateDelivery))
+    if let Some(peer_incarnation) = previous
+        && !world.plan.is_enabled(Fault::LateDelivery)
     {
         let incarnation = world.members[member].incarnation;
         world.schedule_after(

@@ -83,7 +83,7 @@ pub(super) fn transmit<S: Stack>(
             // As in Go etcd, leaders of two terms could each append a copy of a proposal without a
             // term.
             if let Some(duplicate_at) = duplicate_at
-                .filter(|_| !matches!(message, Message { term: 0, body: Body::Propose { .. } }))
+                && !matches!(message, Message { term: 0, body: Body::Propose { .. } })
             {
                 world.trace.faults.count(Fault::Duplicate);
                 let message = message.clone();

@@ -616,8 +616,8 @@ impl World<Zab<ZooKeeperStack>> {
         }
         for command in commands {
             if let ClientThreadCommand::Deliver(id, bytes, _) = command
-                && let Some(&(client, _)) =
-                    self.clients.ports[member].clients.get(&id).filter(|_| !bytes.is_empty())
+                && let Some(&(client, _)) = self.clients.ports[member].clients.get(&id)
+                && !bytes.is_empty()
             {
                 session_clients::receive(self, client, (member, incarnation, id), &bytes);
             }

@@ -33,11 +33,12 @@ pub(super) fn on_connected(world: &mut World<Zab<ZooKeeperStack>>, client: usize
 
 fn record_abandoned_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let session_client = &world.clients.session_clients[client];
-    let Some(connection) =
-        session_client.connection.as_ref().filter(|_| !session_client.pending.is_empty())
-    else {
+    let Some(connection) = session_client.connection.as_ref() else {
         return;
     };
+    if session_client.pending.is_empty() {
+        return;
+    }
     // The leader cannot distinguish the observers of one master, as in Java.
     if world.plan.config.observer_config.masters {
         return;

@@ -109,11 +109,12 @@ fn request_leadership<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
         return;
     };
     let leader = member_index(leader);
-    let Some(process) =
-        world.members[leader].process.as_ref().filter(|_| !world.members[leader].paused)
-    else {
+    let Some(process) = world.members[leader].process.as_ref() else {
         return;
     };
+    if world.members[leader].paused {
+        return;
+    }
     let zab = process.protocol.consensus().core();
     if restore::grants_leadership(zab, id(member), &Message::Notification(request), false)
         == Some(true)

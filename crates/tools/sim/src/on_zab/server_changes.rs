@@ -80,10 +80,12 @@ pub(super) fn update_ensemble_state(
     member: usize,
 ) {
     let is_calm = !faults.is_active();
-    let Some(process) = members[member].process.as_mut().filter(|_| plan.config.reconfigures)
-    else {
+    let Some(process) = members[member].process.as_mut() else {
         return;
     };
+    if !plan.config.reconfigures {
+        return;
+    }
     let mut servers = ensemble_state(process.protocol.consensus().core(), VOTERS_MIN);
     if let Some(servers) = &mut servers {
         servers.is_changing |= is_calm;

@@ -179,7 +179,9 @@ impl SessionClient {
         ) = (operation, &reply)
         {
             self.check_read_zxid(zxid, stat.mzxid)?;
-            if let Some(connection) = self.connection.as_mut().filter(|_| watch) {
+            if let Some(connection) = self.connection.as_mut()
+                && watch
+            {
                 connection.watched_since.get_or_insert(zxid);
             }
         }

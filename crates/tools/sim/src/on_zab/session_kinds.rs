@@ -28,11 +28,12 @@ pub(super) struct ReadOnlyRecord {
 
 /// Returns whether a server is in read-only mode, and checks the state that it is about to serve.
 pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, member: usize) -> bool {
-    let Some(process) =
-        world.members[member].process.as_ref().filter(|_| world.plan.uses(Feature::ReadOnlyMode))
-    else {
+    let Some(process) = world.members[member].process.as_ref() else {
         return false;
     };
+    if !world.plan.uses(Feature::ReadOnlyMode) {
+        return false;
+    }
     let status = process.replica.status();
     let serving = process.replica.serving();
     let is_ready = process.protocol.consensus().core().serves_read_only();

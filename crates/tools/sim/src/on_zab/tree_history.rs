@@ -87,7 +87,10 @@ impl TreeHistory {
             self.global_sessions.insert(txn.header.session);
         }
         let error = if let Change::Error { code } = txn.change { Some(code) } else { None };
-        let Some(request) = request.filter(|_| !error.is_some_and(ends_session)) else { return };
+        let Some(request) = request else { return };
+        if error.is_some_and(ends_session) {
+            return;
+        }
         let mut model = self.versions[previous].model.clone();
         let mut triggers = Vec::new();
         let response = model.write(&txn.header, &request.ids, request.op.clone(), &mut triggers);

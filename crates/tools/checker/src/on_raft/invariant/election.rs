@@ -23,9 +23,8 @@ impl Checker<RaftRules> {
             );
             self.violate(Invariant::OneVotePerTerm, detail);
         }
-        if let Some(candidate) = hard_state
-            .vote
-            .filter(|_| (hard_state.epoch, hard_state.vote) != (before.epoch, before.vote))
+        if let Some(candidate) = hard_state.vote
+            && (hard_state.epoch, hard_state.vote) != (before.epoch, before.vote)
         {
             self.on_vote(member, hard_state.epoch, candidate);
         }

@@ -57,7 +57,10 @@ impl Checker<RaftRules> {
         };
         let record = &self.members[member];
         let rounds = &record.protocol.rounds;
-        let Some(&(_, acks)) = rounds.first().filter(|_| record.is_leader()) else { return };
+        let Some(&(_, acks)) = rounds.first() else { return };
+        if !record.is_leader() {
+            return;
+        }
         let acks = acks | u64::from(rounds.iter().any(|&(round, _)| round == context)) << from;
         let confirms = |output: &Output<Message, Decision>| {
             matches!(

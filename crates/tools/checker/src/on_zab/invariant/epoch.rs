@@ -93,7 +93,10 @@ impl Checker<ZabRules> {
     pub(crate) fn check_primary(&mut self, member: usize, persist: &Persist) {
         let record = &self.members[member];
         let first = persist.append.as_ref().and_then(|append| append.entries.first());
-        let Some(first) = first.filter(|_| record.is_leader()) else { return };
+        let Some(first) = first else { return };
+        if !record.is_leader() {
+            return;
+        }
         let initial =
             self.protocol.initial.get(&(record.term, record.id)).map_or(0, |initial| initial.0);
         if first.position.epoch != record.protocol.established_epoch || record.applied < initial {

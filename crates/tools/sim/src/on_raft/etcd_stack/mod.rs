@@ -451,8 +451,8 @@ fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
         }
         let withdrawn =
             core.iter().find(|&&member| space::has_yet_to_return(&world.clients.servers[member]));
-        if let Some(member) =
-            withdrawn.filter(|_| world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT)
+        if let Some(member) = withdrawn
+            && world.time.now().since(started) > LEASE_EXPIRY_TIMEOUT
         {
             return world.violate(
                 Invariant::Liveness,

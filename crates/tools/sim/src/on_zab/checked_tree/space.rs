@@ -53,7 +53,10 @@ pub(super) fn on_space_sample(world: &mut ZooKeeperWorld) {
 
 fn update_availability(world: &mut ZooKeeperWorld, member: usize) {
     let node = &world.members[member];
-    let Some(process) = node.process.as_ref().filter(|_| !node.paused) else { return };
+    let Some(process) = node.process.as_ref() else { return };
+    if node.paused {
+        return;
+    }
     let now = node.clock.read(world.time.now());
     let zab = process.protocol.consensus().core();
     let sync_age = zab.write_pending_since().map_or(Duration::ZERO, |since| now.since(since));
