@@ -2,7 +2,7 @@
 
 use super::blocks::Blocks;
 use super::framing::Decoder;
-use super::identity::go_release;
+use super::identity::{go_release, incarnation, responder};
 use super::known_members::{DUPLICATE_STATUS, PeerIdentityError};
 use super::link::{OpenStream, StreamEnd};
 use super::rejected::RejectionKind;
@@ -216,6 +216,9 @@ async fn check_response(
             shared.note_removal(peer.id, response.headers());
         }
         shared.verify_link(&peer.link, response.headers()).await?;
+        if response.status() == DUPLICATE_STATUS && responder(response.headers()) == Some(peer.id) {
+            peer.link.on_rejected_as_duplicate(incarnation(response.headers()));
+        }
     }
 
     match response.status() {

@@ -168,13 +168,18 @@ pub(super) fn claim(peer: NodeId, headers: &HeaderMap, dir_ids: DirIds) -> Claim
         dir_ids,
         ..History::default()
     };
-    let member = header(RESPONDER).and_then(parse_id).unwrap_or(peer);
+    let member = responder(headers).unwrap_or(peer);
     let recipient_host =
         header(HOST.as_str()).and_then(|authority| authority.split(':').next()).map(str::to_owned);
     Claim {
         recipient_host,
         ..Claim::new(identity::Identity { member, history, pod: pod(headers) })
     }
+}
+
+/// The member that sent a response, if it runs Quorate.
+pub(super) fn responder(headers: &HeaderMap) -> Option<NodeId> {
+    parse_id(headers.get(RESPONDER)?.to_str().ok()?)
 }
 
 fn pod(headers: &HeaderMap) -> Option<PodName> {

@@ -124,6 +124,17 @@ impl Link {
         self.state().incumbent.admit(self.clock.now(), incarnation, is_outside_pod)
     }
 
+    /// Prefers the process that has responded at the peer's address to a connected copy, although
+    /// it has rejected the stream. Two members that each hold a copy of the other would otherwise
+    /// reject each other for good.
+    pub(super) fn on_rejected_as_duplicate(&self, responder: u64) {
+        let mut state = self.state();
+        if state.link.is_up() && state.link.incarnation() != responder {
+            self.report_down(&mut state, LinkLoss::Lost);
+            state.incumbent.on_connected(self.clock.now(), responder);
+        }
+    }
+
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
         let process = incarnation(headers);
@@ -439,6 +450,22 @@ mod tests {
         drop(listener);
         stream.end(StreamEnd::Closed);
         assert_eq!(disconnected(&mut events).await, LinkLoss::Refused);
+    }
+
+    #[tokio::test]
+    async fn process_at_the_address_replaces_a_copy_even_if_it_rejects_this_member() {
+        const COPY: u64 = 1;
+        const ORIGINAL: u64 = 2;
+        let (_listener, port) = listener().await;
+        let (link, _events) = link_to(port).await;
+        let stream = link.open(COPY, RaftExtensions::default());
+        link.on_rejected_as_duplicate(COPY);
+        assert!(!stream.is_stale() && link.admit(ORIGINAL, false).is_err());
+
+        link.on_rejected_as_duplicate(ORIGINAL);
+        assert!(stream.is_stale());
+        assert_eq!(link.admit(ORIGINAL, false), Ok(()));
+        assert!(link.admit(COPY, false).is_err());
     }
 
     #[tokio::test]
