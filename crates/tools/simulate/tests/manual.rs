@@ -23,8 +23,10 @@ fn documented_commands_work() {
             .output();
         let output = output.expect("run the simulator");
         let stdout = String::from_utf8_lossy(&output.stdout);
+        // A run without a mechanism is meant to show which invariant needs it.
+        let shows_violation = line.contains("--off") && stdout.contains(" violated at step ");
         assert!(
-            output.status.success(),
+            output.status.success() || shows_violation,
             "{line}: {stdout}{}",
             String::from_utf8_lossy(&output.stderr)
         );
