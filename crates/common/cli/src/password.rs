@@ -11,8 +11,11 @@ pub fn read(prompt: &str) -> Result<String> {
 
 /// Like [`read`], but the caller decides whether to treat standard input as a terminal.
 pub fn read_from(prompt: &str, is_terminal: bool) -> Result<String> {
-    let line = if is_terminal { read_without_echo(prompt) } else { read_line() };
-    line.context("cannot read the password")
+    if is_terminal {
+        read_without_echo(prompt).context("cannot read the password from /dev/tty; pipe it instead")
+    } else {
+        read_line().context("cannot read the password")
+    }
 }
 
 fn read_without_echo(prompt: &str) -> io::Result<String> {

@@ -16,6 +16,7 @@ const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 const BYTE_ORDER_MARK: &str =
     "ignored, because a byte order mark precedes it; save the file as UTF-8 without one";
+const NO_BREAK_SPACE: &str = "ignored, because a no-break space precedes it; remove that character";
 const EXPORT: &str = "checked, but systemd ignores a line with `export`; remove `export` unless a shell reads the \
      file";
 const AFTER_COMMENT: &str =
@@ -109,7 +110,7 @@ impl EnvironmentFile {
     }
 
     fn assign(&mut self, written_name: &str, value: Value) {
-        let unmarked = written_name.trim_start_matches('\u{feff}');
+        let unmarked = written_name.trim_start_matches(['\u{feff}', '\u{a0}']);
         let name = unmarked.trim_start_matches("export ").trim_start_matches(BLANKS);
         // An open quote in any variable hides the later ones.
         for ambiguity in value
@@ -124,7 +125,8 @@ impl EnvironmentFile {
         }
 
         if unmarked != written_name {
-            self.warn(name, BYTE_ORDER_MARK);
+            let is_space = written_name.starts_with('\u{a0}');
+            self.warn(name, if is_space { NO_BREAK_SPACE } else { BYTE_ORDER_MARK });
             return;
         }
         if name != unmarked {
@@ -239,6 +241,7 @@ mod tests {
             ("# comment\rETCD_A=1\rETCD_B=2\r", Some("1"), "CR line ends"),
             ("ETCD_A=1,\\\r\n2\r\n", Some("1,"), "CR line ends"),
             ("\u{feff}ETCD_A=1", None, BYTE_ORDER_MARK),
+            ("\u{a0}ETCD_A=1", None, NO_BREAK_SPACE),
             ("export ETCD_A='1'", Some("1"), EXPORT),
             ("# comment \\\nETCD_A=1", Some("1"), AFTER_COMMENT),
             ("ETCD_A=\"$HOST\"", Some("$HOST"), EXPANSION),

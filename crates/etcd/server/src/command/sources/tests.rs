@@ -420,6 +420,12 @@ fn file_syntax_errors_name_the_offending_character() {
 }
 
 #[test]
+fn number_with_a_leading_zero_is_octal_if_it_can_be() {
+    let values = parse_file("heartbeat-interval: 090\nelection-timeout: 01000\n").unwrap();
+    assert_eq!((values.number("heartbeat-interval"), values.number("election-timeout")), (90, 512));
+}
+
+#[test]
 fn first_merged_mapping_wins() {
     let values = parse_file("<<: [{name: a}, {name: b, data-dir: d}]\n").unwrap();
     assert_eq!((values.text("name"), values.text("data-dir")), ("a", "d"));
