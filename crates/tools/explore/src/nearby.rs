@@ -16,6 +16,9 @@ use std::path::{Path, PathBuf};
 /// Commands that do not change the cluster.
 const INSPECTIONS: [&str; 5] = ["status", "show", "members", "pending", "table"];
 
+/// Begins a comment that excludes its script, and gives the reason.
+const NOT_EXPLORED: &str = "# Not explored:";
+
 /// The start of a search: a cluster of a golden script.
 pub(crate) struct Origin {
     pub(crate) path: PathBuf,
@@ -81,6 +84,10 @@ fn files(directory: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// The commands of each cluster in a golden script.
 fn clusters(script: &str) -> Vec<Vec<String>> {
+    if script.lines().any(|line| line.starts_with(NOT_EXPLORED)) {
+        return Vec::new();
+    }
+
     let inputs =
         script.split("\n\n").flat_map(|block| block.lines().take_while(|&line| line != "---"));
     let commands = inputs
@@ -102,6 +109,11 @@ fn clusters(script: &str) -> Vec<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn excluded_script_has_no_clusters() {
+        assert!(clusters("# Not explored: loses data.\n(cluster 3)\nwipe 1 2\n---\n").is_empty());
+    }
 
     #[test]
     fn script_is_split_into_the_commands_of_its_clusters() {
