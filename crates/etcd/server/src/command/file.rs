@@ -206,11 +206,6 @@ impl YamlConfigReader<'_> {
             {
                 return Ok(());
             }
-            // As in etcd, a number with a leading zero is decimal if it cannot be octal.
-            (Some(text), kind) if text.starts_with('0') && text.parse::<u64>().is_ok() => {
-                ParsedFlagValue::parse(kind, text)
-                    .or_else(|_| ParsedFlagValue::parse(kind, text.trim_start_matches('0')))
-            }
             (Some(text), kind) => ParsedFlagValue::parse(kind, text),
         };
 

@@ -3,7 +3,8 @@
 //! [`Node`] replaces the library's `Value`, which rejects the duplicate keys that etcd accepts.
 
 use serde::de::{
-    Deserialize, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess, Visitor,
+    DeserializeSeed, Deserializer, EnumAccess, IgnoredAny, MapAccess, SeqAccess, VariantAccess,
+    Visitor,
 };
 use std::fmt;
 
@@ -35,7 +36,7 @@ impl Node {
 pub(super) fn parse(text: &str) -> (Vec<Node>, Option<String>) {
     let mut documents = Vec::new();
     for document in yaml_serde::Deserializer::from_str(text) {
-        match Node::deserialize(document) {
+        match NodeVisitor(text).deserialize(document) {
             Ok(node) => documents.push(node),
             Err(error) => return (documents, Some(describe(&error, text))),
         }
@@ -56,13 +57,17 @@ fn describe(error: &yaml_serde::Error, text: &str) -> String {
     }
 }
 
-impl<'de> Deserialize<'de> for Node {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Node, D::Error> {
-        deserializer.deserialize_any(NodeVisitor)
+/// Builds the nodes of this text.
+#[derive(Clone, Copy)]
+struct NodeVisitor<'de>(&'de str);
+
+impl<'de> DeserializeSeed<'de> for NodeVisitor<'de> {
+    type Value = Node;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Node, D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
-
-struct NodeVisitor;
 
 /// Implements the visitor's methods for scalars of these types.
 macro_rules! visit_scalars {
@@ -73,7 +78,7 @@ macro_rules! visit_scalars {
     )*};
 }
 
-impl<'de> Visitor<'de> for NodeVisitor {
+impl<'de> Visitor<'de> for NodeVisitor<'de> {
     type Value = Node;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -82,6 +87,17 @@ impl<'de> Visitor<'de> for NodeVisitor {
 
     visit_scalars!(visit_str: &str, visit_bool: bool, visit_f64: f64);
     visit_scalars!(visit_i64: i64, visit_u64: u64, visit_i128: i128, visit_u128: u128);
+
+    /// The library takes `01` for a string even without quotes. It is the number 1, and as a
+    /// member's name selects the directory `1.etcd`.
+    fn visit_borrowed_str<E>(self, value: &'de str) -> Result<Node, E> {
+        let offset = value.as_ptr().addr().wrapping_sub(self.0.as_ptr().addr());
+        let is_plain = self.0.get(..offset).is_some_and(|before| !before.ends_with(['"', '\'']));
+        match value.parse::<i64>() {
+            Ok(number) if is_plain => Ok(Node::Scalar(number.to_string())),
+            _ => Ok(Node::Scalar(value.to_owned())),
+        }
+    }
 
     fn visit_unit<E>(self) -> Result<Node, E> {
         Ok(Node::Null)
@@ -95,12 +111,12 @@ impl<'de> Visitor<'de> for NodeVisitor {
     /// A value with a tag.
     fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Node, A::Error> {
         let (IgnoredAny, value) = tagged.variant()?;
-        value.newtype_variant()
+        value.newtype_variant_seed(self)
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Node, A::Error> {
         let mut items = Vec::new();
-        while let Some(item) = sequence.next_element()? {
+        while let Some(item) = sequence.next_element_seed(self)? {
             items.push(item);
         }
         Ok(Node::Sequence(items))
@@ -108,7 +124,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Node, A::Error> {
         let mut mapping = Mapping::new();
-        while let Some((key, node)) = entries.next_entry::<Node, Node>()? {
+        while let Some((key, node)) = entries.next_entry_seed(self, self)? {
             insert(&mut mapping, key.text().unwrap_or_default(), node);
         }
         Ok(Node::Mapping(mapping))

@@ -420,9 +420,11 @@ fn file_syntax_errors_name_the_offending_character() {
 }
 
 #[test]
-fn number_with_a_leading_zero_is_octal_if_it_can_be() {
-    let values = parse_file("heartbeat-interval: 090\nelection-timeout: 01000\n").unwrap();
-    assert_eq!((values.number("heartbeat-interval"), values.number("election-timeout")), (90, 512));
+fn only_quotes_keep_a_leading_zero() {
+    let values =
+        parse_file("name: 01\ndata-dir: '01'\nwal-dir: \"01\"\nheartbeat-interval: 090\n").unwrap();
+    assert_eq!(["name", "data-dir", "wal-dir"].map(|key| values.text(key)), ["1", "01", "01"]);
+    assert_eq!(values.number("heartbeat-interval"), 90);
 }
 
 #[test]
