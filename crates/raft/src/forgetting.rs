@@ -385,7 +385,9 @@ impl Raft {
 
     /// Counts a message as the response of a peer that sends no reports.
     fn record_response(&mut self, from: NodeId, term: u64, last: Position) {
-        if self.abstains() && !self.reports.is_reporter(from) {
+        // This member resumes in a later term than that of `last`, which must not exhaust the terms.
+        if self.abstains() && !self.reports.is_reporter(from) && self.is_plausible_term(last.epoch)
+        {
             self.reports.peer_mut(from).latest =
                 Some(Report { term, last, voters: Some([].into()), ..Report::default() });
         }
@@ -486,5 +488,37 @@ impl Raft {
         if let Some(leader) = deposed {
             self.ctx.send(leader, Body::Appended { upto: 0 });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, Message, Recovered};
+    use consensus::{Configuration, Consensus, Input};
+
+    #[test]
+    fn bogus_last_entry_in_vote_request_cannot_exhaust_terms() {
+        let configuration = Configuration::of([1, 2, 3].map(NodeId));
+        let recovered = Recovered { configuration, ..Recovered::default() };
+        let mut now = Instant::ZERO;
+        let mut member = Raft::new(Config::new(NodeId(1)), recovered, 1, now);
+        member.remember_peers(PeerMemory { has_forgotten: true, ..PeerMemory::default() });
+
+        let mut term_after_request = |from, last_term| {
+            let body = Body::RequestPreVote { last: Position::new(last_term, 1) };
+            let message = Message { term: 5, body };
+            member.step(now, Input::Receive { from: NodeId(from), message }, &mut Vec::new());
+            for _ in 0..10 {
+                now = member.deadline().min(now + member.config().election_timeout);
+                member.step(now, Input::Timeout, &mut Vec::new());
+            }
+            member.term()
+        };
+
+        // The member resumes in a new term once both peers have shown their logs.
+        assert_eq!(term_after_request(2, 4), 0);
+        assert_eq!(term_after_request(3, u64::MAX), 0);
+        assert_eq!(term_after_request(3, 4), 6);
     }
 }

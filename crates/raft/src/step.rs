@@ -466,7 +466,7 @@ impl Raft {
         }
     }
 
-    fn is_plausible_term(&self, term: u64) -> bool {
+    pub(crate) fn is_plausible_term(&self, term: u64) -> bool {
         term <= UNCHECKED_TERM_MAX
             .max(self.term().saturating_add(TERM_JUMP_MAX))
             .min(TERM_OR_INDEX_MAX)
