@@ -138,6 +138,11 @@ impl Applier {
     }
 
     fn apply(&mut self, ctx: &mut Context, entries: Vec<Entry>) {
+        // A skipped or repeated entry would make this member diverge (State Machine Safety,
+        // §5.4.3).
+        assert!(self.applying.is_none(), "at most one apply is in flight");
+        assert_eq!(entries[0].position.index, self.applied + 1, "entries are applied in order");
+
         self.applying = entries.last().map(|entry| entry.position.index);
         ctx.emit(Output::Apply { entries });
     }

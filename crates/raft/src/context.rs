@@ -93,13 +93,24 @@ impl Context {
     }
 
     pub(crate) fn enter_term(&mut self, term: u64, vote: Option<NodeId>) {
+        // Entering a term again would erase its vote.
+        assert!(term > self.term, "term {term} is not higher than the current term");
+
         self.term = term;
         self.vote = vote;
         self.disk.on_hard_state_changed(term);
     }
 
     pub(crate) fn vote_for(&mut self, candidate: NodeId) {
-        self.enter_term(self.term, Some(candidate));
+        // A second vote could elect a second leader (§5.2).
+        assert!(
+            self.vote.is_none_or(|vote| vote == candidate),
+            "second vote in term {}, for {candidate}",
+            self.term
+        );
+
+        self.vote = Some(candidate);
+        self.disk.on_hard_state_changed(self.term);
     }
 
     pub(crate) fn members(&self) -> &Members {

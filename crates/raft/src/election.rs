@@ -30,7 +30,6 @@ use consensus::{Consensus, EntryKind, Instant, LinkLoss, MonitoredLeader, NodeId
 impl Raft {
     /// Becomes a follower, without a known leader, in a higher term reported by `from`.
     pub(crate) fn adopt_term(&mut self, term: u64, from: NodeId) {
-        assert!(term > self.term(), "term {term} is not higher than the current term");
         if self.role.is_leader() {
             let because = StepDownReason::HigherTerm { term, from };
             self.ctx.explain(Decision::SteppedDown { term: self.term(), because });

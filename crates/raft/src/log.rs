@@ -96,6 +96,9 @@ impl Log {
             );
             self.history.truncate(after.index);
             self.cache.truncate(after.index);
+        } else {
+            // The index alone would also match an entry of another leader (Log Matching, §5.3).
+            assert_eq!(after, self.last(), "an append must continue the log");
         }
 
         for entry in entries {

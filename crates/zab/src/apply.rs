@@ -148,6 +148,13 @@ impl Applier {
     fn apply(&mut self, out: &mut Outputs, entries: Vec<Entry>, upto: Position) {
         match entries.last() {
             Some(last) => {
+                // A repeated transaction would make this server diverge.
+                assert!(
+                    entries[0].position > self.applied,
+                    "{} is already applied",
+                    entries[0].position
+                );
+
                 self.applying = Some(last.position);
                 out.push(Output::Apply { entries });
             }

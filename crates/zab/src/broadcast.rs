@@ -278,8 +278,11 @@ pub(crate) fn next_position(
         return None;
     }
 
+    // The log ends in an earlier epoch until this leader's first proposal.
     let epoch_start = leading.epoch_start();
     let next = Position::new(epoch_start.epoch, log.last().max(epoch_start).index + 1);
+
+    // Uncommitted entries stay in memory, so a slow quorum must stop the proposals.
     let uncommitted = log.history().bytes() - log.history().bytes_upto(log.committed());
     let has_capacity =
         uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;

@@ -27,6 +27,7 @@ impl Zab {
             }
             Input::Connected { peer, link, .. } => self.on_connected(peer, link),
             Input::Disconnected { peer, link, cause } => self.on_disconnected(peer, link, cause),
+
             Input::Propose { commands } => {
                 if self.lead(|leader| leader.on_propose(commands)).is_none() {
                     self.out.push(Output::Drop {
@@ -38,6 +39,7 @@ impl Zab {
             Input::Read { id } => {
                 read::on_read(&mut self.role, &self.log, &mut self.out, self.applier.applied(), id)
             }
+
             Input::Persisted { ticket } => self.on_persisted(ticket),
             Input::Applied { position } => self.applier.on_applied(position),
             Input::Fetched { reader: FetchRecipient::Machine, entries } => {
@@ -46,12 +48,14 @@ impl Zab {
             Input::Fetched { reader: FetchRecipient::Peer(peer), entries } => {
                 self.host(|host| host.on_fetched(peer, entries))
             }
+
             Input::SnapshotTaken { snapshot, .. } => self.on_snapshot_taken(&snapshot),
             Input::SnapshotSent { to, delivered } => {
                 self.host(|host| host.on_snapshot_sent(to, delivered))
             }
             Input::SnapshotArrived { from, message } => self.receive_snapshot(from, message),
             Input::Installed { snapshot } => self.on_snapshot_installed(snapshot.position),
+
             Input::SendSideMessage { to, note } => self.on_tell(to, note),
             Input::Reconfigure { .. } => {
                 self.out.push(Output::Drop {

@@ -117,6 +117,9 @@ impl Log {
 
     /// Sets acceptedEpoch. Returns the write that persists it.
     pub(crate) fn accept_epoch(&mut self, epoch: u64) -> Ticket {
+        // Accepting an epoch promises to reject the leaders of all earlier ones.
+        assert!(epoch >= self.accepted, "acceptedEpoch falls from {} to {epoch}", self.accepted);
+
         self.accepted = epoch;
         self.disk.on_hard_state_changed()
     }
@@ -124,6 +127,9 @@ impl Log {
     /// Sets currentEpoch. Returns the write that persists it, after the pending log writes
     /// (ZOOKEEPER-4643).
     pub(crate) fn adopt_epoch(&mut self, epoch: u64) -> Ticket {
+        // Elections compare currentEpoch first, so a lower one could let an outdated history win.
+        assert!(epoch >= self.current, "currentEpoch falls from {} to {epoch}", self.current);
+
         self.current = epoch;
         self.disk.on_hard_state_changed()
     }
@@ -148,6 +154,12 @@ impl Log {
     }
 
     pub(crate) fn truncate(&mut self, to: Position) {
+        assert!(
+            to >= self.committed,
+            "cannot truncate committed entries: {to} is before {}",
+            self.committed
+        );
+
         self.history.truncate(to);
         self.disk.on_truncate(to);
         self.recovered = self.recovered.min(to);

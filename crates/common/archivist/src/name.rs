@@ -202,6 +202,8 @@ impl SegmentName {
                 .find(|known| known.name() == product)?,
             format,
         };
+
+        // Requests rebuild the path from the name, so any other spelling would miss the object.
         (name.to_string() == path).then_some(name)
     }
 

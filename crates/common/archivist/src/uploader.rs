@@ -445,6 +445,8 @@ impl Uploader {
         let elapsed_ms = now_ms - self.manifest_ms;
         let Manifest { generation, age_ms, .. } = self.manifest;
         let Settings { directory, retention_ms, .. } = self.settings;
+        // A full archive may still accept a small note, which preserves the archive's age and this
+        // member's retention across a restart.
         if self.is_full(now_ms) && self.noted_generation.replace(generation) != Some(generation) {
             let note = Note::Retention {
                 generation,
@@ -457,11 +459,14 @@ impl Uploader {
         }
 
         self.turn.forget_outdated_upload_time(now_ms);
+        // Its segment is uploaded already, and the manifest has not changed since.
         if let Some(draft) = self.unfinished.take() {
             return Ok(Some(self.send(draft)));
         }
 
         let mut draft = Box::new(self.draft(right, view, member)?);
+
+        // A holder without news renews its lease only once in `idle_ms`, to save requests.
         if !draft.events.is_empty()
             || !draft.manifest.only_renews(&self.manifest)
             || self.is_blocked
@@ -555,6 +560,15 @@ impl Uploader {
             attachments.base = None;
         }
         draft.manifest.lease.has_base = defers_base;
+
+        // An audit deletes each unlisted base snapshot that began before the newest one.
+        if let (Some((base, _)), Some(newest)) = (attachments.base, self.manifest.newest_base()) {
+            assert!(
+                base.id > newest.name.id,
+                "a new base snapshot must begin after the newest one"
+            );
+        }
+
         match right.new_timeline {
             Some(origin) => {
                 let last =
@@ -635,6 +649,7 @@ impl Uploader {
             "a draft replaces the version that it was made from"
         );
 
+        // The segment goes first, so that the manifest never refers to a missing object.
         if let Some(mut segment) = draft.segment.take() {
             assert_eq!(
                 draft.manifest.head(),

@@ -225,6 +225,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         effects: &mut ProtocolEffects<C>,
     ) {
         match command {
+            // The replica learns of an election late. Its commands from an earlier leadership were
+            // prepared for positions that they would no longer get.
             ProtocolCommand::Propose { leadership, commands, requests }
                 if self.is_current(leadership) =>
             {
@@ -719,6 +721,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                         self.undelivered_bytes.saturating_sub(total_weight(&entries));
                     report(ProtocolReport::Apply(entries))
                 }
+
                 Output::ReadReady { id } => {
                     self.pending_reads = self.pending_reads.saturating_sub(1);
                     report(ProtocolReport::ReadReady(id))
@@ -742,18 +745,22 @@ impl<C: Consensus> ProtocolRunner<C> {
                         continue;
                     }
                 },
+
                 Output::Fetch(fetch) => ProtocolEffect::Fetch(fetch),
                 Output::Connect { peer, link } => ProtocolEffect::Connect { peer, link },
                 Output::Disconnect { peer, link, .. } => ProtocolEffect::Disconnect { peer, link },
                 Output::SendSnapshot { to, message } => {
                     ProtocolEffect::SendSnapshot { to, message }
                 }
+
+                // The waiting effects would store the state that the snapshot replaces.
                 Output::InstallSnapshot { snapshot, entries } => {
                     self.installing = true;
                     self.awaiting_sync.clear();
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
+
                 Output::SideMessageReceived { from, note } => {
                     self.track_backlog(ProtocolReport::SideMessage(from, note))
                 }

@@ -279,6 +279,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
     }
 
     fn on_report(&mut self, report: ProtocolReport, effects: &mut Effects<M>) {
+        // The protocol stops reading from peers while its backlog is full. Acknowledge in batches,
+        // to save a command for each report.
         self.consumed_bytes += report.backlog_bytes();
         if self.consumed_bytes > self.ctx.options.backlog_bytes_max / ACKS_PER_BACKLOG {
             effects.push(Effect::Command(ProtocolCommand::BacklogConsumed(take(

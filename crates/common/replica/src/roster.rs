@@ -94,6 +94,8 @@ impl Roster {
                     return Err(RosterError::IdInUse(id));
                 }
             }
+
+            // A repeated removal succeeds, so this arm precedes the check for unknown members.
             RosterChange::Remove { id } if self.removed.contains(&id) => {}
             RosterChange::Promote { id, .. }
             | RosterChange::Remove { id }
@@ -102,6 +104,7 @@ impl Roster {
             {
                 return Err(RosterError::Unknown(id));
             }
+
             RosterChange::Move { id, ref address } => {
                 drop(next.addresses.insert(id, address.clone()))
             }

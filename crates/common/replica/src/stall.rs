@@ -83,7 +83,9 @@ impl ReplicaProbes {
 
     /// The probe waits behind other work, so the hang timeout starts again.
     pub(crate) fn on_progress(&mut self, now: Instant, stall_timeout: Duration) {
-        self.hang_deadline = self.hang_deadline.map(|_| now + hang_timeout(stall_timeout));
+        if let Some(deadline) = &mut self.hang_deadline {
+            *deadline = now + hang_timeout(stall_timeout);
+        }
     }
 
     pub(crate) fn is_pending(&self) -> bool {

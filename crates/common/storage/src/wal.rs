@@ -260,9 +260,13 @@ impl Log {
     /// Makes everything written so far durable.
     pub fn sync(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
+            // A record that is still in the buffer would count as durable.
+            assert_eq!(log.pending.bytes.written(), 0, "records must be flushed before a sync");
+
             if log.dirty.is_empty() && !log.created {
                 return Ok(());
             }
+
             // Sync in order, so that a crash leaves a prefix.
             for number in std::mem::take(&mut log.dirty) {
                 log.segment(number)
@@ -273,6 +277,9 @@ impl Log {
             if std::mem::take(&mut log.created) {
                 log.disk.sync_dir(DIR).map_err(disk_error(&log.disk, DiskOperation::Sync, DIR))?;
             }
+
+            // Recovery takes the summary and the mark as proof of durability, so they follow the
+            // sync.
             log.synced = log.next_record - 1;
             log.zero_fill.record_sync();
             log.clear_reached_bound()?;
@@ -385,6 +392,9 @@ impl Log {
             "log ends at {} and does not contain {after}",
             self.history.last()
         );
+
+        // The hard state goes into the first record, so a crash keeps no entry without its term. An
+        // append without entries still needs a record, because it may truncate.
         let mut hard_state = persist.hard_state.as_ref();
         let mut after = *after;
         let mut rest = &entries[..];
@@ -414,6 +424,7 @@ impl Log {
         hard_state: Option<&HardState>,
         append: Option<(Position, &[Entry])>,
     ) -> Result<(), DiskError> {
+        // An empty segment takes a record of any size, since the next one would have no more room.
         let entries = append.map_or(&[][..], |append| append.1);
         let size_max = 2 * RECORD_HEADER + 64 + entries.iter().map(entry_bytes).sum::<usize>();
         if self.pending.end() > HEADER_BYTES
@@ -422,11 +433,14 @@ impl Log {
             self.flush()?;
             self.begin_segment(false)?;
         }
+
         let offset = self.pending.end();
         let seed = ChecksumSeed::of(self.identity, self.last_segment().number);
         let context = RecordContext { seed, offset, number: self.next_record, synced: self.synced };
         encode(&mut self.pending.bytes, context, hard_state, append);
         self.next_record += 1;
+
+        // Recovery must arrive at the same state when it replays the record.
         if let Some(hard_state) = hard_state {
             self.hard_state = *hard_state;
         }
@@ -447,11 +461,9 @@ impl Log {
 
     /// Creates the next segment and buffers its header with the pending records.
     fn begin_segment(&mut self, is_reset: bool) -> Result<(), DiskError> {
-        debug_assert_eq!(
-            self.pending.bytes.written(),
-            0,
-            "pending records must be flushed before rolling over"
-        );
+        // A record's checksum is valid only in the segment for which it was encoded.
+        assert_eq!(self.pending.bytes.written(), 0, "records must be flushed before rolling over");
+
         let number = self.segments.last().map_or(1, |last| last.number + 1);
         let path = segment::path(number);
         let file = Arc::new(self.disk.create(&path).map_err(disk_error(
@@ -459,12 +471,15 @@ impl Log {
             DiskOperation::Create,
             &path,
         ))?);
+
         let base = self.history.last();
         self.index.lock().expect("index lock poisoned").add_segment(number, Arc::clone(&file));
         self.segments.push(Segment { number, base, file });
         self.created = true;
         self.allocated = 0;
         self.pending.offset = 0;
+
+        // The header repeats the state so far, so that compaction can remove the earlier segments.
         let identity = self.identity;
         let hard_state = self.hard_state;
         Header {
@@ -486,6 +501,8 @@ impl Log {
         if self.pending.bytes.written() == 0 {
             return Ok(());
         }
+
+        // The zeros share the write of the records, and leave room for the next sync mark.
         let from = self.pending.offset;
         let end = self.pending.end();
         self.zero_fill.record_write(end - from);
@@ -503,6 +520,7 @@ impl Log {
             self.dirty.push(number);
         }
 
+        // Readers use the file, so they may learn of the records only now.
         let mut index = self.index.lock().expect("index lock poisoned");
         for (offset, after, count) in self.pending.appends.drain(..) {
             index.append(number, offset, after, count);
@@ -523,6 +541,7 @@ impl Log {
     }
 
     fn summarize(&self, is_closed: bool) -> Summary {
+        self.assert_synced();
         let Log { next_record: next, lost, hard_state, .. } = *self;
         Summary {
             segment: self.last_segment().number,
@@ -534,10 +553,18 @@ impl Log {
         }
     }
 
+    /// Guards each claim on disk that the whole log is durable. After a false claim, recovery would
+    /// report a torn tail as corruption, or a repaired member would vote without its entries.
+    fn assert_synced(&self) {
+        assert_eq!(self.synced, self.next_record - 1, "the log has unsynced records");
+    }
+
     /// Writes a sync mark to the next sector, recording that all preceding records are durable. It
     /// prevents corruption of the last records from being mistaken for a torn tail. The mark is not
     /// synced, so it is cheap.
     fn write_mark(&mut self) -> Result<(), DiskError> {
+        self.assert_synced();
+
         let Segment { number, file, .. } = self.last_segment();
         let offset = self.pending.offset.next_multiple_of(SECTOR as u64);
         if offset + RECORD_HEADER as u64 > self.allocated {
@@ -561,6 +588,7 @@ impl Log {
             self.hard_state = HardState { epoch: base.epoch, vote: None, ..self.hard_state };
         }
         self.hard_state.committed = self.hard_state.committed.max(base.index);
+
         // The new segment's header invalidates all earlier records and carries the hard state.
         self.synced = self.next_record - 1;
         self.dirty.clear();
@@ -568,6 +596,9 @@ impl Log {
         self.begin_segment(true)?;
         self.flush()?;
         self.sync()?;
+
+        // Recovery ignores everything before the durable reset header, so these removals may reach
+        // the disk in any order.
         let last = self.segments.len() - 1;
         for number in self
             .pending_removal
@@ -599,6 +630,9 @@ impl Log {
 
     fn segment(&self, number: u64) -> &Segment {
         let first = self.segments[0].number;
-        &self.segments[(number - first) as usize]
+        let segment = &self.segments[(number - first) as usize];
+        // Syncing another file would acknowledge records that are not durable.
+        assert_eq!(segment.number, number, "segment numbers must be contiguous");
+        segment
     }
 }

@@ -119,10 +119,13 @@ pub(crate) fn recover(
     loaded: Result<Machine, Damage>,
     context: RepairContext,
 ) -> Result<(Machine, Option<AwaitedSnapshot>), OpenError> {
+    // An intact data file makes the marker obsolete: the snapshot was installed, or the file was
+    // never removed.
     if loaded.is_ok() && exists(disk, DISCARDED)? {
         remove_marker(disk, DISCARDED)?;
     }
     let is_discarded = exists(disk, DISCARDED)?;
+
     let (machine, damage) = match (loaded, known_damage(disk)?) {
         (Ok(machine), None) => {
             repair::finish(disk, Component::DataFile)?;
@@ -134,6 +137,7 @@ pub(crate) fn recover(
         }
         (Err(damage), _) => (None, damage),
     };
+
     let membership = MembershipFile::read(disk);
     let can_replay = log.base() == Position::ZERO && !is_discarded;
     let is_only_copy = !can_replay && !has_peers(disk, log, membership.as_ref(), context);
@@ -141,6 +145,7 @@ pub(crate) fn recover(
         machine.as_ref().map(StateMachine::applied),
         membership.map(|membership| membership.position),
     ];
+
     // A read error may have been temporary, or an operator may have restored the file. Reading it
     // all takes long, so a member tries its peers first.
     if (is_only_copy || exists(disk, AWAITING)?)
@@ -154,6 +159,8 @@ pub(crate) fn recover(
     if is_only_copy {
         return Err(OpenError::OnlyCopyCorrupt(damage));
     }
+
+    // The data file is about to be replaced, and may be the only proof of these commits.
     applied.into_iter().flatten().try_for_each(|position| preserve_commit(log, position))?;
     // A witness treats its base as committed. That need not be true if the WAL has lost its first
     // segments.
@@ -163,6 +170,7 @@ pub(crate) fn recover(
             committed: log.hard_state().committed,
         });
     }
+
     if !is_discarded {
         repair::begin(disk, &damage, context.now)?;
     }
@@ -173,6 +181,8 @@ pub(crate) fn recover(
         repair::finish(disk, Component::DataFile)?;
         return Ok((machine, None));
     }
+
+    // The corrupt file stays until a snapshot arrives, because a salvage needs it if none does.
     replace_file(disk, AWAITING_TEMP, AWAITING, &[])?;
     Ok((
         empty.into_placeholder(),

@@ -86,9 +86,12 @@ fn reopen(
     let LockedMemberDirs { disk, lock, identity, wal_location } = member;
     let mut log = wal_location.open(&disk, options, identity)?;
     let data_file_dir = DataFileDir::open(&disk, identity, data_options)?;
+
     let (machine, awaited_snapshot) = if let Some(context) = repair {
         let mut loaded = data_repair::load(&disk, &data_file_dir)?;
         if let Ok(machine) = &loaded {
+            // A data file that ends before the WAL starts is as unusable as a corrupt one, and has
+            // the same repair.
             match align_log(&mut log, Some(machine)) {
                 Err(gap @ OpenError::Gap { .. }) => {
                     loaded = Err(data_repair::damage(&disk, &format!("is outdated: {gap}")))
@@ -105,6 +108,7 @@ fn reopen(
             None => (data_file_dir.create_empty()?.publish()?, None),
         }
     };
+
     // Otherwise the member would apply entries of another history, or skip some. A placeholder
     // applies none.
     assert!(
@@ -112,6 +116,7 @@ fn reopen(
         "the recovered WAL does not continue from the data file at {}",
         machine.applied()
     );
+
     let log = wal_location.activate(&disk, log)?;
     let journal = Journal::open(&disk)?;
     Ok(OpenedMemberDir {

@@ -39,6 +39,7 @@ impl SurveyedDirs {
         let data = layout.disk(open);
         let separate = wal_dir.map(open);
         let _locks = separate.iter().chain([&data]).map(lock).collect::<Result<_, _>>()?;
+
         let mut damage = Vec::new();
         let marker = required(MarkerFile::read(&data), data.describe(MARKER), &mut damage)?;
         let marker =
@@ -49,12 +50,16 @@ impl SurveyedDirs {
             data.describe(crate::DIR_IDS_FILE),
             &mut damage,
         )?;
+
+        // The marker, the WAL and the data file each name the member, so any one of them suffices.
         let log = wal_disk(&data, separate, marker.as_ref(), &mut damage)?;
         let identity = marker.map(|marker| marker.identity).or_else(|| LogSurvey::identity(&log));
         let Some(identity) = identity.or_else(|| data::recorded_identity(&layout.data_file()))
         else {
             return Ok(None);
         };
+
+        // A repair may have set the data file aside without replacing it.
         let mut set_aside = set_aside_files(&data, data::DIR)?;
         let path = if layout.data_file().exists() {
             Some(data::FILE.to_owned())

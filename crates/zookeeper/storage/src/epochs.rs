@@ -59,6 +59,7 @@ impl Epochs {
             current = current.filter(|current| *current >= last);
             accepted = accepted.filter(|accepted| *accepted >= current.unwrap_or(last));
         }
+
         let mut current_epoch = current.unwrap_or(last);
         let pending = read(disk, PENDING)?;
         if last > current_epoch && pending.is_some_and(|pending| pending >= last) {
@@ -66,6 +67,7 @@ impl Epochs {
             // were persisted.
             current_epoch = last;
         }
+
         let accepted_epoch = accepted.unwrap_or(if standalone { current_epoch } else { last });
         let mut epochs = Epochs {
             disk: disk.clone(),
@@ -82,6 +84,8 @@ impl Epochs {
                 accepted: epochs.accepted,
             });
         }
+
+        // Write only after the check, so that a rejected directory keeps its epochs.
         if current != Some(current_epoch) || pending.is_some() {
             epochs.set_current(current_epoch)?;
         }
@@ -103,6 +107,9 @@ impl Epochs {
 
     /// Makes `epoch` current. The epoch's initial history must already be durable.
     pub(crate) fn set_current(&mut self, epoch: u64) -> Result<(), DiskError> {
+        // Elections compare currentEpoch first, so a lower one could let an outdated history win.
+        assert!(epoch >= self.current, "currentEpoch falls from {} to {epoch}", self.current);
+
         self.current = epoch;
         if self.marker.is_some() {
             return Ok(());

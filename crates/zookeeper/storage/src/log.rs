@@ -250,6 +250,7 @@ impl Log {
             let position = sealed.position();
             log.begin_replacing(position)?;
             log.close_file()?;
+
             // Transactions before the log's base exist only in snapshots.
             let in_log = shared > Position::ZERO && shared >= log.base;
             match log.last {
@@ -257,6 +258,7 @@ impl Log {
                 _ if in_log => log.set_suffix_aside(shared)?,
                 _ => log.set_all_aside()?,
             }
+
             log.prepare_epoch(position.epoch)?;
             // Entries that the leader lacks were never acknowledged by a quorum, and must not be
             // replayed on top of its snapshot.
@@ -265,6 +267,8 @@ impl Log {
             // A Java server may have left newer snapshots with uncommitted data, and recovery would
             // pick the newest.
             log.snapshots.remove_newer(position)?;
+
+            // The old files may go only now that a restart would load the snapshot.
             log.close_file()?;
             log.remove_all()?;
             log.files.clear();
@@ -341,6 +345,12 @@ impl Log {
     }
 
     fn head(&self) -> Head {
+        // Recovery reports corruption if the log ends before the head.
+        assert!(
+            self.current.as_ref().is_none_or(Appender::is_synced),
+            "the log has unsynced entries"
+        );
+
         let HardState { epoch: accepted, current, .. } = self.epochs.hard_state();
         let open_file =
             self.current.as_ref().map(|appender| (appender.number(), appender.synced()));
@@ -360,11 +370,13 @@ impl Log {
             "log starts after {} and cannot be truncated to {after}",
             self.base
         );
+
         if self.last > *after {
             self.close_file()?;
             self.set_suffix_aside(*after)?;
             self.truncate(*after)?;
         }
+
         for entry in entries {
             let position = entry.position;
             assert!(self.last < position, "{position} does not follow {}", self.last);
@@ -395,10 +407,12 @@ impl Log {
     }
 
     fn add(&mut self, entry: &Entry) -> Result<(), DiskError> {
+        // Recovery relies on this limit to tell a torn write from corruption.
         if self.current.as_ref().is_some_and(|current| current.is_full_for(entry, self.batch_bytes))
         {
             self.sync_entries()?;
         }
+
         if self.current.is_none() {
             let preceding = self.last;
             self.with_summary(|summary| summary.link(entry.position, preceding))?;
@@ -419,6 +433,7 @@ impl Log {
             });
             self.current = Some(current);
         }
+
         let current = self.current.as_mut().expect("appender was created above");
         current.add(entry);
         self.files.last_mut().expect("appender has a file").last = entry.position;
@@ -468,6 +483,8 @@ impl Log {
             .transpose()?;
         let last =
             point.as_ref().map_or(kept.map_or(self.base, |file| file.last), |point| point.last);
+
+        // The summary goes back first, or a crash would make the truncation look like a lost end.
         self.with_summary(|summary| summary.retract(last.min(after)))?;
 
         while let Some(LogFile { number, .. }) = self.files.pop_if(|file| file.first > after) {

@@ -132,6 +132,7 @@ fn open_with(
     empty: impl FnOnce() -> Vec<Bytes>,
 ) -> Result<OpenedStoreParts, OpenError> {
     let separate_log_dir = data.describe("") != log.describe("");
+
     // Check before creating any file, because the directory may belong to another program.
     reject_foreign(&data)?;
     if !options.standalone
@@ -139,6 +140,7 @@ fn open_with(
     {
         return Err(OpenError::Salvaged { marker: data.describe(directory::SALVAGED) });
     }
+
     directory::create_version_dir(&data)?;
     let data_lock = take_lock(&data)?;
     let mut log_lock = None;
@@ -149,6 +151,8 @@ fn open_with(
         log_lock = Some(take_lock(&log)?);
         reject_misplaced(&data, &log)?;
     }
+
+    // With both locks held, no other server is writing a temporary file.
     for disk in [&data, &log] {
         directory::remove_temp_files(disk)?;
         // A rename by a previous process may be visible but not yet durable.
@@ -163,8 +167,11 @@ fn open_with(
     let mut hard_state = log.hard_state();
     // As in any recovery, a transaction implies its epoch.
     hard_state.current = hard_state.current.max(repair_bound.map_or(0, |bound| bound.epoch));
+
+    // An operator's marker applies to one successful start, and must not excuse a later loss.
     remove_marker(&data, INITIALIZE)?;
     remove_marker(&data, ACCEPT_LOSS)?;
+
     let can_resume_epoch = standalone::resolve_epoch(&data, options.standalone, hard_state)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
     let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);

@@ -75,6 +75,8 @@ impl Evidence {
             Err(error) if is_damage(&error) => Vec::new(),
             read => read?,
         };
+
+        // Each part has its own checksum, so damage to one leaves the others usable.
         let mut evidence = Evidence::default();
         for link in bytes.get(LINKS_OFFSET..).unwrap_or_default().chunks(LINK_BYTES) {
             if let Some([first, preceding]) = decode(LINK_MAGIC, link) {
@@ -101,6 +103,7 @@ impl Evidence {
             });
             evidence.is_live_copy = open_file.is_some() && directory != directory_id(disk)?;
         }
+
         evidence.is_corrupt = evidence.head.is_none();
         evidence.has_lost_links |= evidence.is_corrupt;
         Ok(evidence)

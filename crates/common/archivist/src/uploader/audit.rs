@@ -92,6 +92,7 @@ impl Audit {
             + (manifest.retention_ms() / 4)
                 .clamp(pause_min_ms, pause_min_ms * INTERVALS_PER_REQUEST);
 
+        // An object is deleted only after two listings, so that running restores can finish.
         let garbage = manifest.garbage(&listing);
         self.deletions =
             garbage.iter().filter(|name| self.doomed.contains(*name)).cloned().collect();

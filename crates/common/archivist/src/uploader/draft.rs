@@ -140,6 +140,7 @@ impl Draft {
             name.written_ms = moment.time_ms;
         }
 
+        // A base snapshot or a hash waits until the archived log has reached its state.
         let next_base = &mut manifest.next_base;
         next_base.log_bytes_left = next_base.log_bytes_left.saturating_sub(bytes);
         let base = attachments.base.filter(|(base, _)| base.position <= self.archived);
@@ -154,6 +155,7 @@ impl Draft {
             .filter(|hash| !manifest.lease.has_backlog && hash.point <= name.end.point);
         name.has_hash = hash.is_some();
 
+        // A round without news only extends the period, which needs no segment.
         if !entries.is_empty() || base.is_some() || hash.is_some() || head.is_legacy() {
             timeline.head = name;
             self.segment = Some((name, Segment { marks, hash, entries, manifest: None }));

@@ -116,8 +116,8 @@ impl Jobs {
             (Running::Delete, job)
         } else if self.audit.is_due(now_ms) {
             let mut manifest = Box::new(manifest.aged(unrecorded_ms.unwrap_or(0)));
-            let expiry =
-                unrecorded_ms.and_then(|_| manifest.expire()).and_then(|_| manifest.expiry_note());
+            let has_expired = unrecorded_ms.is_some() && manifest.expire().is_some();
+            let expiry = if has_expired { manifest.expiry_note() } else { None };
             (Running::List(manifest, expiry), Job::List)
         } else {
             return None;
@@ -139,12 +139,14 @@ impl Jobs {
             (Running::Base, JobResult::Failed(error)) => {
                 self.base_retry.on_failure(error, interval_ms, now_ms)
             }
+
             (Running::Hash { point }, result) => {
                 let hash = if let JobResult::Hash(hash) = result { hash } else { None };
                 let pause_ms = interval_ms.max((now_ms - started_ms) * HASH_PAUSE_FACTOR);
                 self.attachments.hash = hash;
                 self.hashed = Some((hash.map_or(point, |hash| hash.point), now_ms + pause_ms));
             }
+
             (Running::List(manifest, expiry), JobResult::Listed(listing)) => {
                 self.audit.on_listed(*manifest, expiry, listing, &self.settings, now);
                 self.has_drafted_findings = false;
@@ -160,11 +162,14 @@ impl Jobs {
                 update(&mut self.unreadable, Some(Failure::Io(error.clone())), now_ms);
                 self.audit_retry.on_failure(error, interval_ms, now_ms);
             }
+
             (Running::Check, JobResult::Checked) => self.unreadable = None,
             (Running::Check, JobResult::Failed(error)) => {
                 update(&mut self.unreadable, Some(Failure::Io(error)), now_ms);
                 self.audit.hurry();
             }
+
+            // A reset has made the job obsolete.
             _ => {}
         }
     }

@@ -162,6 +162,8 @@ impl Ownership {
             Relation::Compacted => Some(Origin::Gap),
             Relation::Diverged => Some(Origin::Recovery),
         };
+
+        // An operator's adoption overrides all evidence.
         let right = |when, tenure| Ok(Some(Right { when, tenure, new_timeline }));
         if manifest.heir == Some(process) {
             return right(When::Now, None);
@@ -175,6 +177,8 @@ impl Ownership {
             self.on_match(relation, view, manifest, process);
         }
 
+        // A running cluster with an earlier tenure is the original, and takes the archive back from
+        // a copy.
         let tenure = self.tenure(view, manifest);
         let is_original =
             self.has_seen_own_tenure && tenure.is_some_and(|tenure| tenure < manifest.lease.tenure);
@@ -184,6 +188,7 @@ impl Ownership {
             manifest,
             tenure.is_none() || (is_original && new_timeline.is_some()),
         );
+
         let is_foreign =
             relation == Relation::Diverged || self.foreign_renewals >= FOREIGN_RENEWALS_MIN;
         if is_original
@@ -192,6 +197,7 @@ impl Ownership {
             return right(When::Now, tenure);
         }
 
+        // Without a tenure, this member may be a copy itself, so it waits for the owner's silence.
         self.check_not_foreign(relation, view, manifest)?;
         match relation {
             Relation::Empty => right(When::Now, None),

@@ -43,11 +43,14 @@ impl Log {
     pub fn compact(&mut self, upto: u64, covered: &DurablePosition) -> Result<(), DiskError> {
         let durable = covered.position().index;
         assert!(upto <= durable, "cannot compact past the durable position: {upto} > {durable}");
+
+        // A segment's base is the last entry before it, so it bounds all earlier segments.
         let first_retained =
             self.segments.iter().rposition(|segment| segment.base.index <= upto).unwrap_or(0);
         if first_retained == 0 {
             return Ok(());
         }
+
         // The new first segment carries the hard state, so it must be durable first.
         self.sync()?;
         let Segment { number, base, .. } = self.segments[first_retained];
@@ -74,6 +77,8 @@ impl Log {
     pub fn remove_next(&mut self) -> Result<(), DiskError> {
         self.unless_failed(|log| {
             let Some(number) = log.pending_removal.pop_front() else { return Ok(()) };
+            assert!(number < log.segments[0].number, "segment {number} is still part of the log");
+
             let path = segment::path(number);
             log.disk.remove_large(&path).map_err(disk_error(
                 &log.disk,

@@ -52,6 +52,7 @@ impl LogRepair {
         if !remains.is_vote_known {
             return Ok(None);
         }
+
         // The commit index must be the latest too: a member with two membership changes must know
         // that the first is committed.
         let complete = match remains.last {
@@ -69,11 +70,14 @@ impl LogRepair {
             ..
         } = remains;
         let set_aside = corrupt_segments.first().copied();
+
+        // Records in a gap may have replaced any entry that is not known to be committed.
         entries.truncate(complete.unwrap_or((committed - covered.index) as usize));
         if complete.is_none() {
             lost = lost.max(Some(last.unwrap_or(Position::new(hard_state.epoch, u64::MAX))));
             hard_state = HardState { epoch: hard_state.epoch + 1, vote: None, ..hard_state };
         }
+
         let end = entries.last().map_or(covered, |entry| entry.position);
         let header = Header {
             identity,
@@ -99,6 +103,7 @@ impl LogRepair {
         if let Some(number) = self.set_aside {
             set_aside_copy(disk, &segment::path(number))?;
         }
+
         remove_if_exists(disk, TEMP_FILE)?;
         let file =
             disk.create(TEMP_FILE).map_err(disk_error(disk, DiskOperation::Create, TEMP_FILE))?;
@@ -110,6 +115,8 @@ impl LogRepair {
             TEMP_FILE,
         ))?;
         file.sync().map_err(disk_error(disk, DiskOperation::Sync, TEMP_FILE))?;
+
+        // The rename commits the repair. After a crash, recovery retires the old segments.
         let obsolete = segment::numbers(disk)?;
         disk.rename(TEMP_FILE, &segment::path(self.header.segment)).map_err(disk_error(
             disk,
@@ -154,10 +161,15 @@ impl Log {
         if self.lost.take_if(|lost| *lost <= last).is_none() {
             return Ok(());
         }
+
+        self.assert_synced();
+
         for path in segment::kept(&self.disk)?.values() {
             remove_if_exists(&self.disk, path)?;
         }
         self.disk.sync_dir(DIR).map_err(disk_error(&self.disk, DiskOperation::Sync, DIR))?;
+
+        // Recovery takes the highest bound of all headers, so each one must drop it.
         for Segment { number, file, .. } in &self.segments {
             let mut sector = vec![0; SECTOR];
             file.read_at(0, &mut sector)

@@ -109,11 +109,16 @@ pub(super) fn recover(
     for segment_file in &obsolete {
         check_identity_and_format(disk, segment_file, identity)?;
     }
+
+    // A crash may have interrupted the removal of the segments before a reset.
     let start = obsolete
         .iter()
         .rposition(|segment_file| segment_file.header().is_some_and(|header| header.is_reset))
         .unwrap_or(0);
     let live = obsolete.split_off(start);
+
+    // All checks precede the first write, so a corrupt log stays as it is for a repair or a
+    // salvage.
     let mut scanner = LogScanner::new(disk, identity, &live)?;
     scanner.read_all()?;
     let end = scanner.verify_tail()?;
@@ -123,6 +128,7 @@ pub(super) fn recover(
     if !summary.is_some_and(|summary| summary.is_closed) {
         scanner.verify_torn()?;
     }
+
     let lost = live.iter().filter_map(|segment_file| segment_file.header()?.lost).max();
     scanner.repair(end, obsolete, lost.is_some())?;
     let LogScanner { history, hard_state, mut index, next, scanned, .. } = scanner;
@@ -234,12 +240,16 @@ impl<'a> LogScanner<'a> {
             {
                 break;
             }
+
+            // A valid header repeats the state at the end of the previous segment. A crash can lose
+            // records, but cannot make the two disagree.
             if header.first < self.next
                 || header.base != self.history.last()
                 || header.hard_state != self.hard_state
             {
                 return Err(self.inconsistent(RecordLocation { segment_index, offset: 0 }));
             }
+
             self.advance_synced(header.synced);
             self.scanned.push((header.base, HEADER_BYTES));
             self.read_segment(segment_index)?;
@@ -256,6 +266,8 @@ impl<'a> LogScanner<'a> {
         let mut offset = HEADER_BYTES;
         loop {
             self.scanned[segment_index].1 = offset;
+            // An invalid record is no error yet: only the scan of the tail can tell whether it was
+            // durable.
             let bytes = window.at(offset, RECORD_HEADER).map_err(disk_error(
                 self.disk,
                 DiskOperation::Read,
@@ -276,6 +288,7 @@ impl<'a> LogScanner<'a> {
             if !header.matches(record, seed, offset) {
                 break;
             }
+
             let payload = &record[RECORD_HEADER..RECORD_HEADER + header.length as usize];
             let location = RecordLocation { segment_index, offset };
             self.replay_record(payload, location).ok_or_else(|| self.inconsistent(location))?;
@@ -305,6 +318,8 @@ impl<'a> LogScanner<'a> {
         } else {
             return None;
         }
+
+        // Compaction relies on each segment's base being in the log, so a truncation lowers it.
         for (base, _) in &mut self.scanned {
             if base.index > append.after.index {
                 *base = append.after;
@@ -351,6 +366,7 @@ impl<'a> LogScanner<'a> {
                 return Err(self.corruption_error(last));
             }
         }
+
         // Record numbers are contiguous across a gap in segment numbers, so the missing segment did
         // exist.
         if let Some(later) = self.live.get(last + 1)
@@ -430,6 +446,7 @@ impl<'a> LogScanner<'a> {
         }
         self.sync_dir()?;
 
+        // After a failed sync, these records may be only in the page cache, and marked clean.
         let tail = self.scanned[last].1;
         let rewrite_from = self
             .unconfirmed
@@ -452,6 +469,7 @@ impl<'a> LogScanner<'a> {
             if from == zero_end {
                 continue;
             }
+
             rewrite_range(file, from, end).map_err(disk_error(
                 self.disk,
                 DiskOperation::Write,
@@ -464,6 +482,7 @@ impl<'a> LogScanner<'a> {
             ))?;
             file.sync().map_err(disk_error(self.disk, DiskOperation::Sync, &path))?;
         }
+
         if !obsolete.is_empty() {
             let SegmentFile { number, file, .. } = &self.live[0];
             let path = segment::path(*number);

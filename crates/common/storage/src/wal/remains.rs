@@ -105,11 +105,14 @@ impl Remains {
                 &path,
             ))?;
         }
+
+        // An earlier release may have written to the log since the summary, and have voted.
         let has_header = scan.items.iter().any(|item| item.kind == ItemKind::Header);
         let summary = stored.valid().filter(|summary| !scan.proves_outdated(summary));
         if let Some(summary) = summary {
             scan.add_summary(summary);
         }
+
         let newest = scan.items.last().map_or(Place::default(), |item| item.place);
         let mut remains = Remains {
             covered,
@@ -126,6 +129,9 @@ impl Remains {
             },
             corrupt_segments: Vec::new(),
         };
+
+        // The last readable record ends the log only after a clean close, or if a torn write
+        // explains what follows it. Otherwise later entries may have been acknowledged.
         let (readable_end, offset, end) = remains.replay(scan.items, scan.durable_before);
         let is_end_known = end.next >= scan.durable_before
             && (summary.is_some_and(|summary| summary.is_closed)
@@ -135,6 +141,8 @@ impl Remains {
         if is_end_lost || !is_end_known || remains.last.is_some_and(|last| last < covered) {
             remains.on_gap(readable_end.segment, end.segment);
         }
+
+        // A current summary has the latest vote even across a gap, because each vote syncs it.
         remains.is_vote_known = remains.hard_state.epoch >= covered.epoch
             && (summary.is_some()
                 || remains.is_hard_state_latest
@@ -227,6 +235,9 @@ impl Scan {
                 header.base,
             );
         }
+
+        // The checksums do not depend on the header, and bind each record to its offset. So the
+        // search can continue past any damage.
         let seed = ChecksumSeed::of(identity, segment);
         let mut offset = HEADER_BYTES as usize;
         while offset < bytes.len() {

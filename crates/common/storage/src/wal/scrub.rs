@@ -87,6 +87,7 @@ impl LogScrub {
                 format!("{} is corrupt at byte {at}", self.disk.describe(&path)),
             )
         };
+
         let file = scrubber.open(&self.disk, &path).map_err(unreadable)?;
         let length = file.len().map_err(unreadable)?;
         let mut window = ReadBuffer::with_capacity(&file, READ_BYTES);
@@ -98,9 +99,15 @@ impl LogScrub {
             }
             _ => return Err(corrupt(0).into()),
         };
+
         let seed = ChecksumSeed::of(self.identity, number);
         let mut offset = HEADER_BYTES;
-        for record in (first..end).take_while(|_| self.is_live(number)) {
+        for record in first..end {
+            // A scrub is slow, and compaction may have dropped the segment meanwhile.
+            if !self.is_live(number) {
+                break;
+            }
+
             let header =
                 RecordHeader::decode(window.at(offset, RECORD_HEADER).map_err(unreadable)?)
                     .filter(|header| {

@@ -62,6 +62,8 @@ impl LogSurvey {
         for &number in &numbers {
             scan.read_segment(disk, identity, number, &segment::path(number))?;
         }
+
+        // The summary is replayed at its place among the records, so that it reveals a lost end.
         let stored = StoredSummary::read(disk, identity)?;
         if let Some(summary) = stored.valid() {
             let at = scan.items.partition_point(|item| {
@@ -81,6 +83,7 @@ impl LogSurvey {
             }
             scan.durable_before = scan.durable_before.max(summary.next);
         }
+
         // Without a summary, corruption of the last records and their sync mark looks like a torn
         // write.
         let is_end_ambiguous = scan.has_invalid_end && stored.valid().is_none();
@@ -96,6 +99,7 @@ impl LogSurvey {
             );
         }
         survey.is_end_lost |= is_end_ambiguous;
+
         let newest = stored.valid().map_or(1, |summary| summary.segment);
         if numbers.last().is_none_or(|last| *last < newest) {
             survey.report(disk, &segment::path(newest), "the segment is missing".to_owned());
@@ -177,6 +181,9 @@ impl Scan {
             }
             FirstSector::Header(_) | FirstSector::Invalid => self.invalid_headers.push(segment),
         }
+
+        // A record's checksum does not depend on the header, so the search continues past any
+        // damage.
         let seed = ChecksumSeed::of(identity, segment);
         let mut offset = HEADER_BYTES as usize;
         let mut valid_end = offset;
@@ -190,6 +197,7 @@ impl Scan {
             self.durable_before = self.durable_before.max(header.synced + 1);
             self.items.extend(Item::record(header.number, (segment, offset), payload));
         }
+
         self.has_invalid_end =
             bytes.iter().skip(valid_end).filter(|byte| **byte != 0).count() > RECORD_HEADER;
         Ok(())
@@ -206,6 +214,7 @@ impl Scan {
                 format!("unreadable or missing records after byte {offset}: {records}"),
             );
         };
+
         let (mut next, mut end) =
             self.items.first().map_or((u64::MAX, (u64::MAX, 0)), |item| (item.numbers.0, item.end));
         let mut committed = 0;
@@ -217,6 +226,7 @@ impl Scan {
                 }
                 report_gap(&mut survey, end, item.numbers.0 - next);
             }
+
             next = item.numbers.1;
             end = end.max(item.end);
             if let Some(after) = item.after {
@@ -226,9 +236,11 @@ impl Scan {
                 committed = committed.max(item.committed);
             }
         }
+
         if next < self.durable_before {
             report_gap(&mut survey, end, self.durable_before - next);
         }
+
         // A crash can tear the header of a segment that has no durable record.
         for segment in self.invalid_headers.into_iter().filter(|segment| *segment <= end.0) {
             survey.report(

@@ -51,6 +51,7 @@ pub(super) fn scan_tail(
     let mut scan = TailScan { synced: 0, end: from };
     // The minimum record size bounds the highest plausible record number.
     let highest = next.saturating_add(LOG_BYTES_MAX / RECORD_HEADER as u64);
+
     let mut strides = ReadBuffer::new(file, length);
     let mut records = ReadBuffer::new(file, length);
     let mut at = from.next_multiple_of(ALIGN);
@@ -59,6 +60,9 @@ pub(super) fn scan_tail(
         if stride.is_empty() {
             break;
         }
+
+        // Most of a tail is zeros. Elsewhere a record may start at any aligned offset, because the
+        // lengths before it cannot be trusted.
         let mut skip = stride.len() as u64;
         if *stride != [0; STRIDE][..stride.len()] {
             for offset in (0..stride.len()).step_by(ALIGN as usize) {
@@ -66,6 +70,7 @@ pub(super) fn scan_tail(
                 if word.iter().all(|&byte| byte == 0) {
                     continue;
                 }
+
                 let candidate = at + offset as u64;
                 let Some(header) =
                     record_at(&mut records, seed, candidate, length, next..=highest)?
@@ -73,10 +78,13 @@ pub(super) fn scan_tail(
                     scan.end = candidate + word.len() as u64;
                     continue;
                 };
+
                 scan.synced = scan.synced.max(header.synced);
                 if scan.synced >= next {
                     return Ok(scan);
                 }
+
+                // The mark that covers the valid records may stay. Everything else must be zeroed.
                 if header.length > 0 || header.number != next {
                     scan.end = candidate + header.size();
                 }

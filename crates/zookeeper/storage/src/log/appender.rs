@@ -88,6 +88,11 @@ impl Appender {
         self.synced
     }
 
+    /// Whether all records are durable, including the buffered ones.
+    pub(super) fn is_synced(&self) -> bool {
+        self.synced == self.end()
+    }
+
     pub(super) fn file(&self) -> Arc<File> {
         Arc::clone(&self.file)
     }
@@ -126,6 +131,8 @@ impl Appender {
             zero_end = self.mark_end;
         }
 
+        assert!(zero_end >= end, "the padding must not shorten the records");
+
         self.buffer.resize((zero_end - self.written) as usize, 0);
         self.file
             .write_at(self.written, &self.buffer)
@@ -140,7 +147,8 @@ impl Appender {
 
     /// Syncs the written records, then writes a sync mark after them.
     pub(super) fn sync(&mut self) -> Result<(), DiskError> {
-        debug_assert!(self.pending.is_empty(), "flush before sync");
+        // A record that is still in the buffer would be acknowledged.
+        assert!(self.pending.is_empty(), "records must be flushed before a sync");
         if self.synced == self.written {
             return Ok(());
         }
@@ -156,6 +164,7 @@ impl Appender {
 
     /// Syncs the final sync mark. The records must already be durable.
     pub(super) fn close(self) -> Result<(), DiskError> {
+        assert!(self.is_synced(), "records must be synced before their file is closed");
         self.sync_file()
     }
 

@@ -87,6 +87,7 @@ impl Log {
                 _ => return Ok(false),
             },
         };
+
         // A standalone server has no learners, and a salvage may need its older files.
         for older in file_zxids(&self.disk)?
             .into_iter()
@@ -95,6 +96,7 @@ impl Log {
             directory::remove_if_present(&self.disk, &log_path(older))?;
             sync_version_dir(&self.disk)?;
         }
+
         let damaged = self.files.drain(..count).next_back();
         self.base = damaged.as_ref().map_or(self.base, |damaged| damaged.last.min(snapshot));
         let rewritten = match damaged.zip(suffix) {
@@ -117,12 +119,15 @@ impl Log {
         let end = records[records.len() - 1].1;
         let base = self.base;
         self.with_summary(|summary| summary.link(first, base))?;
+
         let disk = &self.disk;
         let number = first.zxid();
         let temp = temp_path("suffix");
         let old_path = log_path(damaged.number);
         let moved = |offset: u64| offset - start + FILE_HEADER_BYTES;
         set_aside_copy(disk, &old_path)?;
+
+        // The copy is synced before it gets its name, so its sync mark can be written at once.
         let file = Arc::new(recreate_file(disk, &temp)?);
         let write = |offset, bytes: &[u8]| {
             file.write_at(offset, bytes).map_err(disk_error(disk, DiskOperation::Write, &temp))
@@ -137,6 +142,7 @@ impl Log {
         )?;
         write(mark::offset_after(moved(end)), &mark::encode(number, moved(end)))?;
         file.sync().map_err(disk_error(disk, DiskOperation::Sync, &temp))?;
+
         // Rename twice, so that a crash never leaves the same transactions in two files.
         for (from, to) in [(&temp, &old_path), (&old_path, &log_path(number))]
             .into_iter()
@@ -145,6 +151,7 @@ impl Log {
             disk.rename(from, to).map_err(disk_error(disk, DiskOperation::Rename, from))?;
             sync_version_dir(disk)?;
         }
+
         let mut index = Index::new(base);
         let mut offset = FILE_HEADER_BYTES;
         index.add_file(number, Arc::clone(&file));

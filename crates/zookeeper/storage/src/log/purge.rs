@@ -76,12 +76,14 @@ impl Log {
         else {
             return Ok(None);
         };
+
         // The trailer check can miss corruption, so always retain the last snapshot that this
         // server loaded or wrote.
         let oldest = oldest.min(self.valid_snapshot);
         if let Some(path) = self.snapshots.first_before(oldest)? {
             return self.remove_old(&self.snapshots.disk().clone(), &path).map(Some);
         }
+
         let zxids = file_zxids(&self.disk)?;
         let mut needed = first_needed(&zxids, oldest);
         if let Some((backup, readable)) = self.options.backup.zip(self.files.first()) {
@@ -91,6 +93,8 @@ impl Log {
         if needed == 0 {
             return Ok(None);
         }
+
+        // The base moves first, so that no reader sees the log with a part missing.
         self.drop_files_before(zxids[needed]);
         self.remove_old(&self.disk.clone(), &log_path(zxids[0])).map(Some)
     }

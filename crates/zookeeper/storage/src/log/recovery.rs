@@ -139,6 +139,8 @@ pub(super) fn recover(
     evidence: &Evidence,
 ) -> Result<RecoveredLog, LogError> {
     let segments = list(disk)?;
+
+    // Startup reads only the files that a restart, a lagging follower or the backup needs.
     let mut first = first_file_to_read(disk, &segments, newest, options.tail_bytes as u64)?;
     if let Some(backup) = options.backup {
         let zxids: Vec<u64> = segments.iter().map(|file| file.number).collect();
@@ -165,6 +167,9 @@ pub(super) fn recover(
             Err(error) if error.damage().is_none() => return Err(error),
             Err(error) => error,
         };
+
+        // Damage is harmless only in transactions that the snapshot has. The log then starts after
+        // it, so that a leader sends no DIFF across the gap.
         scanner.restart(newest);
         if is_covered(disk, later.first(), newest, evidence)? {
             ends.push(None);
@@ -188,8 +193,12 @@ pub(super) fn recover(
         }
         warnings.push(Warning::LogSkipped(error));
     }
+
     scanner.finish();
     let last = scanner.last.unwrap_or(newest);
+
+    // Only the summary reveals a log that has lost its end. A last file that ends at its sync mark
+    // is complete, so the error names the missing file after it.
     let ends_at_mark = matches!(ends.last(), Some(Some(end)) if end.scan.synced_end == end.offset);
     if let Some(head) = evidence.head.filter(|head| head.last > last)
         && !is_earlier_copy(disk, &segments, &ends, evidence)?
@@ -204,6 +213,8 @@ pub(super) fn recover(
             synced: head.last,
         });
     }
+
+    // Nothing was modified so far, so a rejected log stays as it is for a salvage.
     repair(disk, &segments, &ends, &mut warnings)?;
     let LogScanner { files, index, base, last, before, tail, reconfigs, .. } = scanner;
     Ok(RecoveredLog {
@@ -315,6 +326,9 @@ fn read(
         return Err(LogError::Version { file: disk.describe(&log_path(file.number)), version });
     }
     let offset = scanner.read(file)?;
+
+    // A record beyond this offset proves that the invalid one was synced. Java's batches have no
+    // known limit, so any later record counts.
     let proof_offset = if file.written_by == Some(WrittenBy::Quorate) {
         offset.saturating_add(batch_bytes)
     } else {
@@ -323,6 +337,8 @@ fn read(
     let floor = scanner.last.unwrap_or_default();
     let scan = scan_tail(&file.file, file.number, offset, file.length, floor, proof_offset);
     let scan = scan.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
+
+    // Without such a proof, the invalid record itself must look torn.
     let is_java_file = file.written_by == Some(WrittenBy::Other);
     let has_terminator = is_java_file
         && record::has_terminator(&file.file, offset, file.length).map_err(disk_error(
@@ -338,6 +354,7 @@ fn read(
             DiskOperation::Read,
             &log_path(file.number),
         ))?;
+
     if was_durable(file, offset, proof_offset, &scan, scanner.last, next)
         || has_terminator
         || was_complete

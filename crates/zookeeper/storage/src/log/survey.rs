@@ -114,11 +114,15 @@ impl Reader {
         let mut window = ReadBuffer::new(&file, length);
         let written_by = record::written_by(window.at(0, FILE_HEADER_BYTES as usize)?);
         let mut offset = if written_by.is_some() { FILE_HEADER_BYTES } else { 0 };
+
+        // Each pass reads the valid records up to the next corrupt range, and then skips that
+        // range.
         loop {
             while let Some(record) = record::read_at(&mut window, offset, length, Position::ZERO)? {
                 self.add(record.position, record.payload);
                 offset += record.size();
             }
+
             let scan = scan_tail(&file, number, offset, length, Position::ZERO, u64::MAX)?;
             let is_framed = offset > 0 && record::has_terminator(&file, offset, length)?;
             let has_records = scan.last_record > 0;
@@ -141,6 +145,7 @@ impl Reader {
                     scan.synced_end < offset && scan.data_end > offset + MARK_BYTES as u64;
                 return Ok(());
             }
+
             // Skip a framed record as a whole, because a client's data may look like records.
             let framed_bytes = match window.at(offset, RECORD_HEADER_BYTES)?.last_chunk() {
                 Some(length) if is_framed => u64::from(u32::from_be_bytes(*length)),
@@ -152,6 +157,7 @@ impl Reader {
             {
                 end += 1;
             }
+
             let is_tail = end > scan.last_record;
             let size = if is_tail { scan.data_end } else { end } - offset;
             let bytes =

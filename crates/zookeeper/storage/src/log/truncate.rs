@@ -52,6 +52,7 @@ pub(super) fn find_point(
 pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>, DiskError> {
     let temp = temp_path("cut");
     let copy = recreate_file(disk, &temp)?;
+
     let mut buffer = vec![0; 1 << 18];
     let mut offset = 0;
     while offset < end {
@@ -74,6 +75,8 @@ pub(super) fn rewrite(disk: &Disk, file: &LogFile, end: u64) -> Result<Arc<File>
         ))?;
         offset += count as u64;
     }
+
+    // The copy is synced before it gets its name, so its sync mark can be written at once.
     copy.write_at(mark::offset_after(end), &mark::encode(file.number, end)).map_err(disk_error(
         disk,
         DiskOperation::Write,
