@@ -49,15 +49,7 @@ fn restore(member: &Member, copies: &[PathBuf], extra_args: &[&str]) -> Output {
 
 /// Prepares an unstarted cluster on new ports.
 fn restore_target(count: usize) -> Cluster {
-    let ports = free_ports(2 * count);
-    let addresses: Vec<Addresses> = ports
-        .chunks(2)
-        .map(|ports| {
-            let [client, peer] =
-                [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
-            Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
-        })
-        .collect();
+    let addresses = Addresses::loopback(&free_ports(2 * count));
     Cluster::assemble(&vec![Kind::Quorate; count], &addresses, &[], &[])
 }
 

@@ -11,15 +11,7 @@ use tempfile::TempDir;
 /// Returns an unstarted cluster and the directory that simulates its WAL disk.
 fn cluster(count: usize, environment: &[(&str, &str)]) -> (Cluster, TempDir) {
     let wal_disk = tempfile::tempdir().expect("create temp dir");
-    let ports = free_ports(2 * count);
-    let addresses: Vec<Addresses> = ports
-        .chunks(2)
-        .map(|ports| {
-            let [client, peer] =
-                [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
-            Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
-        })
-        .collect();
+    let addresses = Addresses::loopback(&free_ports(2 * count));
     let mut cluster = Cluster::assemble(&vec![Kind::Quorate; count], &addresses, &[], environment);
     for member in &mut cluster.members {
         let wal_dir = wal_disk.path().join(&member.name);

@@ -20,7 +20,8 @@ pub mod socket;
 pub mod watching;
 pub mod zookeeper;
 
-use cli::processes::{MemberProcess, etcd_flags};
+use launcher::MemberProcess;
+use launcher::etcd::bootstrap_flags;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::io::{Read, Write};
@@ -30,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
+pub use launcher::etcd::Addresses;
 pub use originals::peer;
 pub use port_layout::free_base_port;
 pub use ports::free_ports;
@@ -107,28 +109,6 @@ pub struct Member {
     pub process: MemberProcess,
 }
 
-/// A member's listen and advertise URLs.
-pub struct Addresses {
-    pub listen_client: String,
-    pub listen_peer: String,
-    pub client: String,
-    pub peer: String,
-}
-
-impl Addresses {
-    /// The default ports on a host of [`network::run`].
-    pub fn of_host(name: &str) -> Addresses {
-        let url = |host: &str, port: u16| format!("http://{host}:{port}");
-        let listen_client = url("0.0.0.0", 2379);
-        let listen_peer = url("0.0.0.0", 2380);
-        Addresses { listen_client, listen_peer, client: url(name, 2379), peer: url(name, 2380) }
-    }
-
-    pub fn plain(client: String, peer: String) -> Addresses {
-        Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
-    }
-}
-
 pub struct Cluster {
     pub members: Vec<Member>,
     _root: tempfile::TempDir,
@@ -148,10 +128,7 @@ impl Cluster {
         extra_flags: &[&str],
         environment: &[(&str, &str)],
     ) -> Cluster {
-        let ports = free_ports(kinds.len() * 2);
-        let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let addresses: Vec<Addresses> =
-            ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
+        let addresses = Addresses::loopback(&free_ports(kinds.len() * 2));
         let mut cluster = Cluster::assemble(kinds, &addresses, extra_flags, environment);
         for member in &mut cluster.members {
             member.spawn();
@@ -168,21 +145,10 @@ impl Cluster {
         environment: &[(&str, &str)],
     ) -> Cluster {
         let root = tempfile::tempdir().expect("create temp dir");
-        let initial: Vec<String> = addresses
-            .iter()
-            .enumerate()
-            .map(|(i, urls)| format!("m{}={}", i + 1, urls.peer))
-            .collect();
         let mut members = Vec::new();
         for (i, (&kind, urls)) in kinds.iter().zip(addresses).enumerate() {
             let name = format!("m{}", i + 1);
-            let mut flags = etcd_flags(
-                root.path(),
-                &name,
-                [&urls.listen_client, &urls.client],
-                [&urls.listen_peer, &urls.peer],
-            );
-            flags.push(format!("--initial-cluster={}", initial.join(",")));
+            let mut flags = bootstrap_flags(root.path(), addresses, i);
             flags.extend([
                 "--initial-cluster-state=new".into(),
                 "--initial-cluster-token=tests".into(),
@@ -209,17 +175,16 @@ impl Cluster {
     /// Configures a member that will join the existing cluster, without adding or starting it.
     /// Returns its index.
     pub fn joiner(&mut self, kind: Kind) -> usize {
-        let ports = free_ports(2);
-        let [client, peer] = [ports[0], ports[1]].map(|port| format!("http://127.0.0.1:{port}"));
+        let urls = Addresses::loopback(&free_ports(2)).remove(0);
         let name = format!("m{}", self.members.len() + 1);
-        let mut flags = etcd_flags(self._root.path(), &name, [&client, &client], [&peer, &peer]);
+        let mut flags = urls.flags(self._root.path(), &name);
         flags.push("--initial-cluster-state=existing".into());
         let process = MemberProcess::new(self._root.path(), &name);
         self.members.push(Member {
             kind,
             name,
-            client,
-            peer,
+            client: urls.client,
+            peer: urls.peer,
             build: None,
             cgroup: None,
             flags,

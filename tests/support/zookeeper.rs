@@ -116,7 +116,7 @@ impl Ensemble {
                 lines.push("peerType=observer".to_owned());
             }
             let server =
-                Server::prepare(kind, id, client, admin, root.path(), lines, setup.environment);
+                Server::prepare(kind, id, client, admin, root.path(), &lines, setup.environment);
             servers.push(server);
         }
         Ensemble { servers, _root: root }

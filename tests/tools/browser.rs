@@ -129,11 +129,7 @@ fn member_name_is_html_escaped() {
 #[test]
 fn narrow_page_distinguishes_long_names_and_shows_a_dead_member() {
     let Some(browser) = Browser::find() else { return };
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let addresses: Vec<_> = free_ports(6)
-        .chunks(2)
-        .map(|ports| Addresses::plain(url(ports[0]), url(ports[1])))
-        .collect();
+    let addresses = Addresses::loopback(&free_ports(6));
     let names = [1, 2, 3]
         .map(|number| format!("control-plane-{number}.etcd.kube-system.svc.cluster.local"));
     let peers: Vec<_> =

@@ -236,9 +236,7 @@ fn partitioned_zookeeper_leader_steps_down_and_rejoins() {
 #[test]
 fn partition_requires_control_pipe() {
     let ports = free_ports(4);
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let addresses: Vec<Addresses> =
-        ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
+    let addresses = Addresses::loopback(&ports);
     let cut = format!("127.0.0.1:{} 127.0.0.1:{}", ports[1], ports[3]);
     let mut cluster =
         Cluster::assemble(&[Kind::Quorate; 2], &addresses, &[], &[("QUORATE_DEV_CUT", &cut)]);

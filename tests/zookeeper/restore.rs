@@ -3,18 +3,18 @@
 //! writes.
 
 use crate::support::zookeeper::admin::{Reply, SUPER, request, upload};
+use crate::support::zookeeper::client::acl;
+use crate::support::zookeeper::connection::{Connection, new_session};
 use crate::support::zookeeper::{Ensemble, Kind, Server, Setup};
 use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use rustix::process::Signal;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use znodes::{Acl, CreateMode, Id, Permissions, Settings, Tree, WriteOp};
+use znodes::{CreateMode, Settings, Tree, WriteOp};
 use zookeeper_wire::client::{ConnectRequest, RequestWithHeader};
 
 const LOSSY: [(&str, &str); 1] = [("QUORATE_TEST_DISK", "lossy")];
@@ -37,45 +37,26 @@ fn start(servers: usize, settings: &[&str]) -> Ensemble {
 }
 
 /// A client with a 2 s session that it never closes.
-struct Client(TcpStream);
+struct Client(Connection);
 
 impl Client {
     fn connect(port: u16) -> Option<Client> {
-        let mut client = Client(TcpStream::connect(("127.0.0.1", port)).ok()?);
-        client.0.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
-        let password = Bytes::from_static(&[0; 16]);
-        let connect_request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout: 2_000,
-            session: 0,
-            password,
-            read_only: None,
-        };
-        client.round_trip(|out| connect_request.encode(out))?;
-        Some(client)
-    }
-
-    fn round_trip(&mut self, encode: impl FnOnce(&mut BytesMut)) -> Option<Vec<u8>> {
-        let mut buffer = BytesMut::new();
-        let mut length = [0; 4];
-        encode(&mut buffer);
-        self.0.write_all(&buffer).and_then(|()| self.0.read_exact(&mut length)).ok()?;
-        let mut reply = vec![0; u32::from_be_bytes(length) as usize];
-        self.0.read_exact(&mut reply).ok().map(|()| reply)
+        let address = ([127, 0, 0, 1], port).into();
+        let mut connection = Connection::connect(address, Duration::from_secs(20)).ok()?;
+        let request = ConnectRequest { read_only: None, ..new_session(Duration::from_secs(2)) };
+        connection.handshake(&request)?;
+        Some(Client(connection))
     }
 
     /// Creates a node and returns its zxid, or `None` on failure.
     fn create(&mut self, path: &str, mode: CreateMode) -> Option<i64> {
-        let acl = vec![Acl {
-            permissions: Permissions::ALL,
-            id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
-        }];
+        let acl = acl("world", "anyone");
         let request = RequestWithHeader::write(
             1,
             WriteOp::Create { path: path.to_owned(), data: None, acl, mode, op: 1 },
         );
-        let reply = self.round_trip(|out| request.encode(out))?;
+        self.0.send(&[request]).ok()?;
+        let reply = self.0.frame()?;
         (reply[12..16] == [0; 4])
             .then(|| i64::from_be_bytes(reply[4..12].try_into().expect("slice has 8 bytes")))
     }

@@ -202,12 +202,8 @@ fn install_scripts(dir: &Path, command: &mut Command) {
     let bin = dir.join("bin");
     if uses_originals() {
         copy_dir(&fetched("zookeeper-c-3.9.3/source/bin"), &bin);
-        let jars = fetched("zookeeper-3.9.3");
-        let classpath = fs::read_to_string(jars.join("classpath")).expect("read classpath file");
-        command.env(
-            "CLASSPATH",
-            env::join_paths(classpath.lines().map(|jar| jars.join(jar))).expect("valid classpath"),
-        );
+        let classpath = launcher::zookeeper::classpath(&fetched("zookeeper-3.9.3"));
+        command.env("CLASSPATH", classpath.expect("read classpath file"));
         command
             .env("JAVA_HOME", fetched("java"))
             .env("JVMFLAGS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");

@@ -89,11 +89,7 @@ fn run(program: &Path, args: &[&str], extra_args: &[String]) -> Output {
 
 /// Prepares an unstarted single-member cluster on new ports.
 fn restore_target(kind: Kind) -> Cluster {
-    let [client, peer] = free_ports(2)[..] else { panic!("expected two ports") };
-    let [client, peer] = [client, peer].map(|port| format!("http://127.0.0.1:{port}"));
-    let addresses =
-        Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer };
-    Cluster::assemble(&[kind], &[addresses], &[], &[])
+    Cluster::assemble(&[kind], &Addresses::loopback(&free_ports(2)), &[], &[])
 }
 
 fn restore_flags(member: &Member) -> Vec<String> {

@@ -181,14 +181,8 @@ fn mixed_tls_cluster_accepts_same_certificates() {
     pki.revoke("revoked");
     let ports = free_ports(6);
     let url = |port: u16| format!("https://127.0.0.1:{port}");
-    let addresses: Vec<Addresses> = ports
-        .chunks(2)
-        .map(|ports| {
-            let client = url(ports[0]);
-            let peer = url(ports[1]);
-            Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
-        })
-        .collect();
+    let addresses: Vec<Addresses> =
+        ports.chunks(2).map(|ports| Addresses::plain(url(ports[0]), url(ports[1]))).collect();
     let flags: Vec<String> = ["", "peer-"]
         .into_iter()
         .flat_map(|prefix| {

@@ -4,7 +4,7 @@ use super::{Certificates, Network, Product, Spec};
 use crate::harness::proxy::Proxy;
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{self, Addresses, Kind, free_ports, http_get};
-use cli::processes::MemberProcess;
+use launcher::MemberProcess;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -5,7 +5,7 @@ use crate::harness::Fault;
 use crate::harness::client::LineClient;
 use crate::harness::proxy::{Flow, MEMBERS, Proxy};
 use crate::support::{free_ports, skip, wait};
-use cli::processes::MemberProcess;
+use launcher::MemberProcess;
 use rustix::process::Signal;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,11 +1,11 @@
 //! A single ZooKeeper server: its data directory, process and four-letter-word queries.
 
 use crate::support::{self, network, peer, tail, wait};
-use cli::processes::MemberProcess;
+use launcher::MemberProcess;
+use launcher::zookeeper::{SERVER_CLASS, base_config, classpath, four_letter_word, write_files};
 use rustix::process::Signal;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -60,24 +60,17 @@ impl Server {
         client: u16,
         admin: u16,
         root: &Path,
-        mut lines: Vec<String>,
+        lines: &[String],
         environment: &[(&str, &str)],
     ) -> Server {
         let name = format!("z{id}");
         let dir = root.join(&name);
-        fs::create_dir_all(&dir).expect("create data dir");
-        fs::write(dir.join("myid"), id.to_string()).expect("write myid");
-        lines.push(format!("dataDir={}", dir.display()));
-        lines.push(format!("clientPort={client}"));
-        if !network::is_isolated() {
-            lines.push("clientPortAddress=127.0.0.1".to_owned());
-        }
-        lines.push(format!("admin.serverPort={admin}"));
         let prefix = format!("server.{id}=");
         let line = lines.iter().find(|line| line.starts_with(&prefix)).cloned().unwrap_or_default();
-        let config = root.join(format!("{name}.cfg"));
-        let template = lines.join("\n") + "\n";
-        fs::write(&config, &template).expect("write zoo.cfg");
+        let ip = (!network::is_isolated()).then_some(Ipv4Addr::LOCALHOST);
+        let base = base_config(&dir, ip, client);
+        let template = format!("{}\n{base}admin.serverPort={admin}\n", lines.join("\n"));
+        let config = write_files(&dir, id.into(), &template).expect("write myid and zoo.cfg");
         Server {
             kind,
             client,
@@ -109,9 +102,7 @@ impl Server {
                 command.arg("zookeeper");
                 command
             }
-            Kind::Java393 => {
-                java("zookeeper-3.9.3", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain")
-            }
+            Kind::Java393 => java("zookeeper-3.9.3", &[], SERVER_CLASS),
             Kind::JavaFromClasspath => {
                 let classpath =
                     std::env::var_os("ZOOKEEPER_CLASSPATH").expect("ZOOKEEPER_CLASSPATH is set");
@@ -122,15 +113,10 @@ impl Server {
                     "-XX:TieredStopAtLevel=1",
                     "-Dzookeeper.admin.enableServer=false",
                 ]);
-                command
-                    .arg("-cp")
-                    .arg(classpath)
-                    .arg("org.apache.zookeeper.server.quorum.QuorumPeerMain");
+                command.arg("-cp").arg(classpath).arg(SERVER_CLASS);
                 command
             }
-            Kind::Java380 => {
-                java("zookeeper-3.8.0", &[], "org.apache.zookeeper.server.quorum.QuorumPeerMain")
-            }
+            Kind::Java380 => java("zookeeper-3.8.0", &[], SERVER_CLASS),
         };
         let mut on_host =
             support::server_command(&self.name, self.cgroup.as_deref(), command.get_program());
@@ -221,12 +207,7 @@ impl Server {
 
     /// Sends a four-letter word and returns the response.
     pub fn four_letter_word(&self, word: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(self.address()).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-        stream.write_all(word.as_bytes()).ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).ok()?;
-        Some(response)
+        four_letter_word(self.address(), word, Duration::from_secs(10)).ok()
     }
 
     /// Returns `leader`, `follower`, `observer` or `standalone`, or `None` if the server is not
@@ -358,8 +339,8 @@ fn only_a_mismatch_during_shutdown_is_attributed_to_java() {
 pub fn java(bundle: &str, extra_classpath: &[PathBuf], class: &str) -> Command {
     let require = |name: &str| peer(name).expect("Java and ZooKeeper are available");
     let dir = require(bundle);
-    let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath file");
-    let jars = jars.lines().map(|jar| dir.join(jar)).chain(extra_classpath.iter().cloned());
+    let mut classpath = classpath(&dir).expect("read classpath file");
+    classpath.extend(extra_classpath.iter().map(|path| format!(":{}", path.display())));
     let mut command = Command::new(require("java/bin/java"));
     command
         .args([
@@ -375,7 +356,7 @@ pub fn java(bundle: &str, extra_classpath: &[PathBuf], class: &str) -> Command {
         // TRUNC is logged only at debug level.
         .arg("-Dorg.slf4j.simpleLogger.log.org.apache.zookeeper.server.quorum.LearnerHandler=debug")
         .args(["-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS", "-cp"])
-        .arg(jars.map(|jar| jar.display().to_string()).collect::<Vec<_>>().join(":"))
+        .arg(classpath)
         .arg(class);
     command
 }

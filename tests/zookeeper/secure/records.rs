@@ -5,8 +5,9 @@ use crate::support::certificates::{Pki, secure_client_port};
 use crate::support::free_ports;
 use crate::support::socket::TolerantSocket;
 use crate::support::zookeeper::client::{CLIENT_TIMEOUT, Client, PERSISTENT, create, get, set};
+use crate::support::zookeeper::connection::new_session;
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use openssl::ssl::{SslConnector, SslFiletype, SslMethod, SslStream};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -24,16 +25,7 @@ fn no_record_holds_parts_of_two_frames() {
         other.try_write(create("/large", 100_000, PERSISTENT));
 
         let mut bytes = BytesMut::new();
-        let password = Bytes::from_static(&[0; 16]);
-        ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout: 60_000,
-            session: 0,
-            password,
-            read_only: None,
-        }
-        .encode(&mut bytes);
+        ConnectRequest { read_only: None, ..new_session(CLIENT_TIMEOUT) }.encode(&mut bytes);
         connection.write_all(&bytes).unwrap();
         read_frame(&mut connection);
 

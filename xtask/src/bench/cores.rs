@@ -8,10 +8,12 @@ mod replay;
 mod socket;
 
 use super::saved::SavedRuns;
-use super::server::{Product, Server, etcd_flags, free_addresses};
+use super::server::Product;
 use super::{ROUNDS, build_footer, median, write};
 use crate::shell::root;
 use anyhow::{Context, Result};
+use launcher::etcd::{Addresses, bootstrap_flags};
+use launcher::{MemberProcess, free_ports};
 use replay::{ReplayedConnection, replay};
 use socket::{KEY_STORE, connect, create_certificate};
 use std::fmt::Write as _;
@@ -189,7 +191,7 @@ fn run(
     has_tls: bool,
     placement: Placement,
     total_cores: usize,
-) -> std::io::Result<Round> {
+) -> Result<Round> {
     let Placement { servers: count, cores, threads, is_shared } = placement;
     let dir = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     // A failed attempt leaves its data behind.
@@ -280,51 +282,51 @@ fn start(
     cores: &Range<usize>,
     threads: usize,
     dir: &Path,
-) -> std::io::Result<(Server, String)> {
-    let members = free_addresses(1)?;
-    let client = members[0].client;
-    let mut quorate = Command::new("taskset");
-    quorate.args(["--cpu-list", &cpu_list(cores)]).arg(program);
-
-    let server = if product == Product::Etcd {
-        let mut flags = etcd_flags(&members, 0, if has_tls { "https" } else { "http" });
-        flags.push(format!("--threads={threads}"));
+) -> Result<(MemberProcess, String)> {
+    let ports = free_ports(2)?;
+    let client = format!("127.0.0.1:{}", ports[0]);
+    let mut settings = Vec::new();
+    if product == Product::Etcd {
+        let url = format!("{}://{client}", if has_tls { "https" } else { "http" });
+        let addresses = Addresses::plain(url, format!("http://127.0.0.1:{}", ports[1]));
+        settings.extend(bootstrap_flags(dir, &[addresses], 0));
+        settings.push(format!("--threads={threads}"));
         if has_tls {
-            flags.extend(["--cert-file", KEY_STORE, "--key-file", KEY_STORE].map(str::to_owned));
+            settings.extend(["--cert-file", KEY_STORE, "--key-file", KEY_STORE].map(str::to_owned));
         }
-        Server::etcd(quorate, dir, &flags)?
     } else {
         let port = if has_tls { "secureClientPort" } else { "clientPort" };
-        let mut config = format!(
-            "dataDir=data\n{port}Address=127.0.0.1\n{port}={}\nthreads={threads}",
-            client.port()
-        );
+        settings.push(format!("dataDir=m1\n{port}Address=127.0.0.1\n{port}={}", ports[0]));
+        settings.push(format!("threads={threads}"));
         if has_tls {
-            config += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
+            settings.push(format!("ssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none"));
         }
-        Server::zookeeper(quorate, dir, &config)?
-    };
+    }
+
+    let mut quorate = Command::new("taskset");
+    quorate.args(["--cpu-list", &cpu_list(cores)]).arg(program);
+    let server = product.spawn(&mut quorate, dir, 1, &settings)?;
 
     let started = Instant::now();
-    while let Err(error) = TcpStream::connect(client) {
+    while let Err(error) = TcpStream::connect(&client) {
         if started.elapsed() > Duration::from_secs(30) {
-            return Err(error);
+            return Err(error.into());
         }
         std::thread::sleep(Duration::from_millis(50));
     }
     // The server starts listening shortly before it can serve.
     std::thread::sleep(Duration::from_millis(300));
-    Ok((server, client.to_string()))
+    Ok((server, client))
 }
 
 fn cpu_list(cores: &Range<usize>) -> String {
     format!("{}-{}", cores.start, cores.end - 1)
 }
 
-fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
+fn usage(servers: &[MemberProcess]) -> std::io::Result<ThreadUsage> {
     let mut usage = ThreadUsage::default();
-    let processes =
-        servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.pid())));
+    let pids = servers.iter().filter_map(MemberProcess::pid);
+    let processes = pids.map(|pid| fs::read_dir(format!("/proc/{pid}/task")));
     for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
         let cpu_time = nanoseconds(&thread)?;

@@ -2,7 +2,7 @@
 
 use super::{commit_staging, go, peer_dir, staging_dir, zookeeper_c};
 use crate::shell::{root, run_quiet};
-use anyhow::{Context, Result};
+use anyhow::Result;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -67,15 +67,11 @@ impl Driver {
 }
 
 fn compile_java(source: &Path, output: &Path) -> Result<()> {
-    let curator = peer_dir("curator-5.7.1");
-    let classpath = fs::read_to_string(curator.join("classpath"))
-        .with_context(|| format!("cannot read {}/classpath", curator.display()))?;
-    let jars: Vec<String> =
-        classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
+    let classpath = launcher::zookeeper::classpath(&peer_dir("curator-5.7.1"))?;
     let dir = output.parent().expect("the output is in a directory");
     run_quiet(
         Command::new(peer_dir("java").join("bin/javac"))
-            .args(["-cp", &jars.join(":"), "-d"])
+            .args(["-cp", &classpath, "-d"])
             .arg(dir)
             .arg(source),
     )

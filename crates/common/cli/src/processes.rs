@@ -1,12 +1,10 @@
 //! Member processes and their ports. A member is started so that it dies with its parent process.
 
-mod member;
 pub mod namespaces;
 mod ports;
 mod watchdog;
 
-pub use member::{MemberProcess, etcd_flags, open_log};
-pub use ports::{free_ports, listener, port_owner, wait_until_free};
+pub use ports::{listener, port_owner};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getppid, kill_process, test_kill_process};

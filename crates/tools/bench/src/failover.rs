@@ -9,9 +9,10 @@
 //! ```
 
 use super::failover_report::{FailoverResults, FailoverRound, FailureDetectionTimeouts};
-use super::target::FailoverTestCluster;
+use super::target;
 use crate::args;
 use crate::args::FailoverServerKind;
+use crate::cluster::LocalCluster;
 use crate::layout::ClusterLayout;
 use crate::writes::WriteOutcome;
 use anyhow::{Context, Result, bail};
@@ -39,9 +40,9 @@ pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResu
         [server] => server,
         _ => bail!("--peer accepts several implementations only with --hosts"),
     };
-    FailoverTestCluster::check_installed(server, options)?;
+    let program = target::program(server, options)?;
     let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), false)?;
-    let mut cluster = FailoverTestCluster::start(server, options, layout, &[]).await?;
+    let mut cluster = LocalCluster::start(program, layout).await?;
     let results = rounds(options, &mut cluster).await;
     cluster.shutdown().await;
     Ok(FailoverResults {
@@ -68,7 +69,7 @@ pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResu
 
 async fn rounds(
     options: &args::FailoverArgs,
-    cluster: &mut FailoverTestCluster,
+    cluster: &mut LocalCluster,
 ) -> Result<Vec<FailoverRound>> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
@@ -87,7 +88,7 @@ async fn rounds(
     Ok(rounds)
 }
 
-async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Result<FailoverRound> {
+async fn round(cluster: &LocalCluster, leader: usize, hang: bool) -> Result<FailoverRound> {
     let (sender, mut receiver) = mpsc::unbounded_channel();
     let load = cluster.start_writers(Some(leader), WRITE_INTERVAL, &sender).await?;
     drop(sender);

@@ -24,7 +24,7 @@ mod snapshots;
 
 use crate::args::FailoverArgs;
 use crate::layout::create_work_dir;
-use crate::target::FailoverTestCluster;
+use crate::target;
 use anyhow::{Context, Result, anyhow};
 use report::Report;
 use run::{Measurements, Run, RunResult};
@@ -48,7 +48,7 @@ pub(super) async fn measure(options: &FailoverArgs) -> Result<String> {
         return Ok(serde_json::to_string(&result)?);
     }
     isolation::check_support()?;
-    runs.iter().try_for_each(|run| FailoverTestCluster::check_installed(run.server, options))?;
+    runs.iter().try_for_each(|run| target::program(run.server, options).map(drop))?;
     let listen = |kind| signal(kind).context("cannot handle signals");
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;

@@ -14,17 +14,14 @@ mod zookeeper;
 pub(crate) use noise::Noise;
 
 use crate::args::latency::{LatencyArgs, ServerArgs};
-use crate::args::{FailoverServerKind, ZooKeeperServerKind, value_name};
-use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::args::{FailoverServerKind, value_name};
+use crate::cluster::{Endpoints, LocalCluster, ServerProgram};
 use crate::delay;
 use crate::layout::ClusterLayout;
-use crate::target::FailoverTestCluster;
-use crate::zookeeper::{Ensemble, SYNC_LIMIT, TICK_TIME_MS, program};
 use anyhow::{Context, Result, anyhow, bail};
 use report::{Report, Role, Topology};
 use sampler::Sampler;
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
 /// Time for new members to open all their connections and to learn each other's versions.
@@ -34,7 +31,7 @@ const PROBES: usize = 15;
 const VALUE: &[u8] = &[b'x'; 256];
 
 pub(super) async fn measure(options: &LatencyArgs) -> Result<String> {
-    let programs = Program::find_all(&options.servers, options.seconds)?;
+    let programs = find_programs(&options.servers, options.seconds)?;
     let with_members = |&round_trip_ms| {
         options.members.iter().map(move |&members| Topology { round_trip_ms, members })
     };
@@ -56,7 +53,7 @@ pub(super) async fn measure(options: &LatencyArgs) -> Result<String> {
                     false,
                     Some(topology.round_trip_ms),
                 );
-                let cluster = program.start(layout.await?, &[]).await?;
+                let cluster = LocalCluster::start(program.clone(), layout.await?).await?;
                 let result =
                     measure_cluster(&cluster, server, topology, options, &mut report).await;
                 cluster.shutdown().await;
@@ -89,7 +86,7 @@ fn validate(options: &ServerArgs, seconds: Duration) -> Result<()> {
 }
 
 async fn measure_cluster(
-    cluster: &FailoverTestCluster,
+    cluster: &LocalCluster,
     server: FailoverServerKind,
     topology: Topology,
     options: &LatencyArgs,
@@ -104,13 +101,9 @@ async fn measure_cluster(
     let leader = settle(cluster, server).await?;
     for (role, member) in [(Role::Leader, leader), (Role::Follower, (leader + 1) % addresses.len())]
     {
-        let results = match cluster {
-            FailoverTestCluster::Etcd(cluster) => {
-                etcd::measure(&cluster.endpoints()[member], &sampler).await
-            }
-            FailoverTestCluster::ZooKeeper(_) => {
-                zookeeper::measure(&addresses[member], &sampler).await
-            }
+        let results = match &cluster.endpoints {
+            Endpoints::Etcd(endpoints) => etcd::measure(&endpoints[member], &sampler).await,
+            Endpoints::ZooKeeper(..) => zookeeper::measure(&addresses[member], &sampler).await,
         };
         if cluster.wait_healthy().await? != leader {
             bail!("the leader changed during the measurement; repeat it on an idle machine");
@@ -123,7 +116,7 @@ async fn measure_cluster(
 }
 
 /// Waits until a new cluster runs at its usual speed, and returns the leader's index.
-async fn settle(cluster: &FailoverTestCluster, server: FailoverServerKind) -> Result<usize> {
+async fn settle(cluster: &LocalCluster, server: FailoverServerKind) -> Result<usize> {
     if server == FailoverServerKind::Zookeeper {
         zookeeper::warm_up(&cluster.client_addresses()).await.context("the warm-up failed")?;
     }
@@ -131,46 +124,18 @@ async fn settle(cluster: &FailoverTestCluster, server: FailoverServerKind) -> Re
     cluster.wait_healthy().await
 }
 
-/// An installed server.
-#[derive(Clone)]
-enum Program {
-    Etcd(EtcdServerProgram),
-    ZooKeeper((PathBuf, Vec<String>)),
-}
-
-impl Program {
-    fn find_all(options: &ServerArgs, seconds: Duration) -> Result<Vec<Program>> {
-        validate(options, seconds)?;
-        options.peer.iter().map(|&server| Program::find(server, options)).collect()
-    }
-
-    fn find(server: FailoverServerKind, options: &ServerArgs) -> Result<Program> {
-        let binary = options.binary.as_deref();
-        match server {
-            FailoverServerKind::Quorate => Ok(Program::Etcd(EtcdServerProgram::quorate(binary))),
-            FailoverServerKind::Etcd => EtcdServerProgram::go(options.go_binary.as_deref())
-                .map(Program::Etcd)
-                .map_err(|_| anyhow!("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with \
-                     --go-binary")),
-            FailoverServerKind::QuorateZookeeper => program(ZooKeeperServerKind::Quorate, binary).map(Program::ZooKeeper),
-            FailoverServerKind::Zookeeper => program(ZooKeeperServerKind::Java, None).map(Program::ZooKeeper),
+fn find_programs(options: &ServerArgs, seconds: Duration) -> Result<Vec<ServerProgram>> {
+    validate(options, seconds)?;
+    let find = |&server: &FailoverServerKind| {
+        if server != FailoverServerKind::Etcd {
+            return ServerProgram::find(server, options.binary.as_deref());
         }
-    }
-
-    async fn start(
-        &self,
-        layout: ClusterLayout,
-        etcd_flags: &[String],
-    ) -> Result<FailoverTestCluster> {
-        match self.clone() {
-            Program::Etcd(program) => LocalEtcdCluster::start(program, layout, etcd_flags)
-                .await
-                .map(FailoverTestCluster::Etcd),
-            Program::ZooKeeper(program) => {
-                Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, &[])
-                    .await
-                    .map(FailoverTestCluster::ZooKeeper)
-            }
-        }
-    }
+        ServerProgram::find(server, options.go_binary.as_deref()).map_err(|_| {
+            anyhow!(
+                "Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with \
+                 --go-binary"
+            )
+        })
+    };
+    options.peer.iter().map(find).collect()
 }

@@ -2,8 +2,8 @@
 
 use crate::delay::DelayProxies;
 use anyhow::{Context, Result, bail};
-use cli::processes::free_ports;
 use dev::certificates::CertificateDir;
+use launcher::free_ports;
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::net::Ipv4Addr;

@@ -18,7 +18,6 @@ mod latency;
 mod layout;
 mod load;
 mod load_result;
-mod member;
 mod puts;
 mod target;
 mod usage;

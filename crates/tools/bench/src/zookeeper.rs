@@ -1,27 +1,22 @@
 //! `quorate bench zookeeper`: measures the performance and resource usage of ZooKeeper servers.
 
 mod clients;
-mod ensemble;
 mod report;
-
-pub(crate) use ensemble::{Ensemble, program};
 
 use super::load_result::UsageMeter;
 use super::progress;
 use super::usage::processes;
 use crate::args::{
-    THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS, ZooKeeperBenchArgs,
-    ZooKeeperServerKind, ZooKeeperWorkload,
+    FailoverServerKind, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS,
+    ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
 };
+use crate::cluster::{Endpoints, LocalCluster, ServerProgram};
 use crate::layout::ClusterLayout;
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use std::cell::Cell;
 use zookeeper_client::{ZkTlsArgs, ZkUserArgs};
 
-/// `tickTime` and `syncLimit` for locally started servers, from ZooKeeper's sample configuration.
-pub(crate) const TICK_TIME_MS: u64 = 2000;
-pub(crate) const SYNC_LIMIT: u64 = 5;
 /// Minimum number of requests in flight during the warm-up, over all connections.
 const WARM_UP_IN_FLIGHT: u32 = 1000;
 
@@ -61,7 +56,12 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String> {
     if options.user.is_given() {
         bail!(USER_NEEDS_ENDPOINTS);
     }
-    let program = program(options.peer, options.binary.as_deref())?;
+    let kind = match options.peer {
+        ZooKeeperServerKind::Quorate => FailoverServerKind::QuorateZookeeper,
+        ZooKeeperServerKind::Java => FailoverServerKind::Zookeeper,
+    };
+    let mut program = ServerProgram::find(kind, options.binary.as_deref())?;
+    program.settings.extend(options.threads.map(|threads| format!("threads={threads}")));
     let layout = ClusterLayout::delayed(
         options.members,
         options.dir.as_deref(),
@@ -70,12 +70,11 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String> {
     )
     .await?;
     let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
-    let threads = options.threads.map(|threads| format!("threads={threads}"));
-    let ensemble =
-        Ensemble::start(program, layout, TICK_TIME_MS, SYNC_LIMIT, threads.as_deref().as_slice())
-            .await?;
-    let (servers, tls) = ensemble.bench_endpoints();
-    let result = run_workload(options, &servers, &tls, None).await;
+    let ensemble = LocalCluster::start(program, layout).await?;
+    let Endpoints::ZooKeeper(servers, tls) = &ensemble.endpoints else {
+        unreachable!("the program is a ZooKeeper server")
+    };
+    let result = run_workload(options, servers, tls, None).await;
     ensemble.shutdown().await;
     result
 }

@@ -1,12 +1,12 @@
 //! The differences between an etcd cluster and a ZooKeeper ensemble.
 
-use super::plan::{MemberPlan, write};
+use super::plan::MemberPlan;
 use crate::args;
 use crate::certificates::CertificateDir;
-use anyhow::{Context, Result};
+use launcher::zookeeper::base_config;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
-use std::fs;
+use std::net::Ipv4Addr;
 
 /// The kind of cluster: etcd or ZooKeeper.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -103,16 +103,6 @@ impl ClusterKind {
         }
     }
 
-    /// Creates the files that a member needs before it starts: `myid` for ZooKeeper.
-    pub(super) fn prepare(self, member: &MemberPlan) -> Result<()> {
-        if self == ClusterKind::Zookeeper {
-            fs::create_dir_all(&member.data_dir)
-                .with_context(|| format!("cannot create {}", member.data_dir.display()))?;
-            write(&member.data_dir.join("myid"), &member.number.to_string())?;
-        }
-        Ok(())
-    }
-
     /// Renders a member's configuration file.
     pub(super) fn configuration(self, member: &MemberPlan, members: &[MemberPlan]) -> String {
         match self {
@@ -150,18 +140,13 @@ fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
 fn zookeeper(member: &MemberPlan, members: &[MemberPlan]) -> String {
     let mut text = format!(
         "# Written by `quorate dev`. Starts this server by hand: quorate zookeeper {}\n\
-         dataDir={}\n\
-         clientPort={}\n\
-         clientPortAddress=127.0.0.1\n\
-         tickTime=2000\n\
+         {}tickTime=2000\n\
          initLimit=10\n\
          syncLimit=5\n\
          admin.serverPort={}\n\
          4lw.commands.whitelist=*\n",
         storage::escape_controls(&cli::text::shell_word(member.config.display()), &[]),
-        // java.util.Properties treats a backslash as an escape character.
-        member.data_dir.display().to_string().replace('\\', "\\\\"),
-        member.client_port,
+        base_config(&member.data_dir, Some(Ipv4Addr::LOCALHOST), member.client_port),
         member.ports()[3]
     );
     if member.observer {

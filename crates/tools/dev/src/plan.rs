@@ -13,8 +13,9 @@ use super::flavor::ClusterKind;
 use crate::args;
 use crate::certificates::CertificateDir;
 use anyhow::{Context, Result, anyhow, bail};
-use cli::processes::{port_owner, wait_until_free};
+use cli::processes::port_owner;
 use etcd_migrate::data_dir::{DirContents, contents};
+use launcher::wait_until_free;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -282,8 +283,13 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
         CertificateDir::of(dir).prepare()?;
     }
     for member in members {
-        layout.flavor.prepare(member)?;
-        write(&member.config, &layout.flavor.configuration(member, members))?;
+        let config = layout.flavor.configuration(member, members);
+        match layout.flavor {
+            ClusterKind::Etcd => write(&member.config, &config)?,
+            ClusterKind::Zookeeper => {
+                launcher::zookeeper::write_files(&member.data_dir, member.number.into(), &config)?;
+            }
+        }
     }
     Ok(())
 }

@@ -10,12 +10,12 @@ use super::plan::MemberPlan;
 use super::writer::{BackgroundWriterHandle, FinishedWrite};
 use crate::certificates::CertificateDir;
 use anyhow::{Context, Result};
-use cli::processes::{current_executable, member_command, open_log, send};
+use cli::processes::{current_executable, member_command, send};
 use etcd_server::FatalError;
 use runtime::cuts::CUT_ENV_VAR;
 use runtime::status_client::{MemberReport, StatusClient};
 use rustix::process::Signal;
-use std::fs;
+use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -133,7 +133,9 @@ impl Supervisor {
         let plan = &self.plans[member];
         let mut command = member_command(&current_executable(), plan.flavor.arguments(plan));
         command.env(CUT_ENV_VAR, self.links.blocked_addresses(member, &self.plans));
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(open_log(&plan.log)?);
+        let log = storage::permissions::open(File::options().create(true).append(true), &plan.log)
+            .with_context(|| format!("cannot write {}", plan.log.display()))?;
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         let mut child = Command::from(command)
             .kill_on_drop(true)
             .spawn()

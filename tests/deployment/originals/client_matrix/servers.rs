@@ -130,11 +130,7 @@ impl Etcd {
             Implementation::Original => support::Kind::Go,
             Implementation::Quorate => support::Kind::Quorate,
         };
-        let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let addresses: Vec<Addresses> = free_ports(6)
-            .chunks(2)
-            .map(|ports| Addresses::plain(url(ports[0]), url(ports[1])))
-            .collect();
+        let addresses = Addresses::loopback(&free_ports(6));
         let mut cluster = Cluster::assemble(
             &[kind; 3],
             &addresses,

@@ -1,13 +1,15 @@
 //! A cluster on loopback, with or without a backup, and the load on it.
 
 use crate::bench::count_failures;
-use crate::bench::server::{Addresses, Product, Server, etcd_flags, free_addresses};
+use crate::bench::server::Product;
 use crate::shell::read;
 use anyhow::{Context, Result, bail};
+use launcher::etcd::{Addresses, bootstrap_flags};
+use launcher::zookeeper::{base_config, four_letter_word};
+use launcher::{MemberProcess, free_ports};
 use serde_json::Value;
 use std::fs;
-use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
@@ -28,8 +30,14 @@ pub(super) struct Site<'a> {
 /// The members are killed on drop.
 pub(super) struct Cluster<'a> {
     site: &'a Site<'a>,
-    members: Vec<Addresses>,
-    processes: Vec<Server>,
+    members: Vec<Ports>,
+    processes: Vec<MemberProcess>,
+}
+
+struct Ports {
+    client: u16,
+    peer: u16,
+    election: u16,
 }
 
 impl Site<'_> {
@@ -38,7 +46,7 @@ impl Site<'_> {
     }
 
     pub(super) fn member_dir(&self, member: usize) -> PathBuf {
-        self.dir.join(format!("m{member}"))
+        self.dir.join(format!("m{}", member + 1))
     }
 }
 
@@ -46,23 +54,23 @@ impl<'a> Cluster<'a> {
     /// Creates the site's directory, and starts no member.
     pub(super) fn create(site: &'a Site<'a>, size: usize) -> Result<Cluster<'a>> {
         fs::create_dir(&site.dir)?;
-        Ok(Cluster { site, members: free_addresses(size)?, processes: Vec::new() })
+        let ports = free_ports(3 * size)?;
+        let members =
+            ports.chunks(3).map(|it| Ports { client: it[0], peer: it[1], election: it[2] });
+        Ok(Cluster { site, members: members.collect(), processes: Vec::new() })
     }
 
     /// Starts new processes for all members, and waits until they serve.
     pub(super) fn restart(&mut self, has_backup: bool) -> Result<()> {
         self.processes.clear();
         for member in 0..self.members.len() {
-            let dir = self.site.member_dir(member);
-            fs::create_dir_all(&dir)?;
-            let quorate = Command::new(self.site.program);
-            let server = if self.site.product == Product::Etcd {
-                Server::etcd(quorate, &dir, &self.etcd_flags(member, has_backup))?
-            } else {
-                fs::write(dir.join("myid"), (member + 1).to_string())?;
-                Server::zookeeper(quorate, &dir, &self.zookeeper_config(member, has_backup))?
+            let Site { program, product, dir } = self.site;
+            let settings = match product {
+                Product::Etcd => self.etcd_flags(member, has_backup),
+                Product::ZooKeeper => self.zookeeper_config(member, has_backup),
             };
-            self.processes.push(server);
+            let mut quorate = Command::new(program);
+            self.processes.push(product.spawn(&mut quorate, dir, member + 1, &settings)?);
         }
         wait("the members to serve", || self.version().is_ok())
     }
@@ -110,19 +118,18 @@ impl<'a> Cluster<'a> {
     }
 
     fn etcd_flags(&self, member: usize, has_backup: bool) -> Vec<String> {
-        let mut flags = etcd_flags(&self.members, member, "http");
+        let ports: Vec<u16> = self.members.iter().flat_map(|it| [it.client, it.peer]).collect();
+        let mut flags = bootstrap_flags(&self.site.dir, &Addresses::loopback(&ports), member);
         flags.push(format!("--quota-backend-bytes={ETCD_QUOTA_BYTES}"));
         flags.extend(has_backup.then(|| format!("--backup-url={}", self.site.archive().display())));
         flags
     }
 
-    fn zookeeper_config(&self, member: usize, has_backup: bool) -> String {
+    fn zookeeper_config(&self, member: usize, has_backup: bool) -> Vec<String> {
+        let port = self.members[member].client;
         let mut lines = vec![
-            "dataDir=.\ntickTime=2000\ninitLimit=10\nsyncLimit=5".to_owned(),
-            format!(
-                "clientPortAddress=127.0.0.1\nclientPort={}",
-                self.members[member].client.port()
-            ),
+            base_config(&self.site.member_dir(member), Some(Ipv4Addr::LOCALHOST), port),
+            "tickTime=2000\ninitLimit=10\nsyncLimit=5".to_owned(),
         ];
         if self.members.len() == 1 {
             // A single server only fills the archive, and snapshots of its large tree would fill
@@ -131,18 +138,18 @@ impl<'a> Cluster<'a> {
         } else {
             let servers = self.members.iter().zip(1..);
             lines.extend(servers.map(|(server, id)| {
-                format!("server.{id}={}:{}", server.peer, server.election.port())
+                format!("server.{id}=127.0.0.1:{}:{}", server.peer, server.election)
             }));
         }
         lines.extend(
             has_backup.then(|| format!("quorate.backup.url={}", self.site.archive().display())),
         );
-        lines.join("\n")
+        lines
     }
 
     fn bench(&self, workload: &str, count: u64, value_bytes: u64) -> Result<f64> {
         let endpoints: Vec<String> =
-            self.members.iter().map(|member| member.client.to_string()).collect();
+            self.members.iter().map(|member| format!("127.0.0.1:{}", member.client)).collect();
         let options = format!(
             "--total {count} --value-size {value_bytes} --random-values --endpoints {}",
             endpoints.join(",")
@@ -158,15 +165,15 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    fn version_at(&self, address: SocketAddr) -> Result<u64> {
-        let mut stream = TcpStream::connect(address)?;
+    fn version_at(&self, port: u16) -> Result<u64> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let version = if self.site.product == Product::Etcd {
+            // The command would wait for a member that does not listen yet.
+            TcpStream::connect(address)?;
             self.query(&format!("get none -w json --endpoints {address}"))?["header"]["revision"]
                 .as_u64()
         } else {
-            stream.set_read_timeout(Some(TIMEOUT))?;
-            stream.write_all(b"srvr")?;
-            io::read_to_string(stream)?
+            four_letter_word(address, "srvr", TIMEOUT)?
                 .lines()
                 .find_map(|line| parse_zxid(line.strip_prefix("Zxid: ")?))
         };

@@ -51,7 +51,7 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration> {
     write(options, servers).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let cluster = servers.cluster.as_mut().expect("cluster is local");
-    let endpoints = cluster.endpoints();
+    let endpoints = cluster.etcd_endpoints();
     let leader = cluster.wait_healthy().await?;
     let replaced = (leader + 1) % endpoints.len();
     let connection = Connection::open(&Target::anonymous(&endpoints[leader])).await?;

@@ -1,8 +1,10 @@
 //! The cluster under test, either started locally or already running.
 
 use crate::args::etcd::{EtcdServerKind, ServerArgs as Options};
-use crate::args::{THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS};
-use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
+use crate::args::{
+    FailoverServerKind, THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS,
+};
+use crate::cluster::{LocalCluster, ServerProgram};
 use crate::layout::ClusterLayout;
 use crate::load::etcd::{Connection, Target};
 use crate::usage::processes;
@@ -16,7 +18,7 @@ pub(super) struct Servers {
     /// The names and pids of the members that run on this machine.
     pub(super) processes: Vec<(String, u32)>,
     /// Set if the benchmark started the cluster.
-    pub(super) cluster: Option<LocalEtcdCluster>,
+    pub(super) cluster: Option<LocalCluster>,
 }
 
 impl Servers {
@@ -37,14 +39,14 @@ impl Servers {
             if options.user.is_given() {
                 bail!(USER_NEEDS_ENDPOINTS);
             }
-            let program = match options.peer {
-                EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
+            let kind = match options.peer {
+                EtcdServerKind::Quorate => FailoverServerKind::Quorate,
                 EtcdServerKind::Go if options.threads.is_some() => bail!(THREADS_NEED_QUORATE),
-                EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
+                EtcdServerKind::Go => FailoverServerKind::Etcd,
             };
+            let mut program = ServerProgram::find(kind, options.binary.as_deref())?;
             let threads = options.threads.map(|threads| format!("--threads={threads}"));
-            let flags: Vec<String> =
-                flags.iter().map(|flag| (*flag).to_owned()).chain(threads).collect();
+            program.settings.extend(flags.iter().map(|flag| (*flag).to_owned()).chain(threads));
             let count = options.members.unwrap_or(count);
             let layout = ClusterLayout::delayed(
                 count,
@@ -54,9 +56,9 @@ impl Servers {
             )
             .await?;
             let layout = ClusterLayout { cloud_disk: options.cloud_disk, ..layout };
-            let cluster = LocalEtcdCluster::start(program, layout, &flags).await?;
+            let cluster = LocalCluster::start(program, layout).await?;
             // The results of a single client must not depend on which member won the election.
-            let mut endpoints = cluster.endpoints();
+            let mut endpoints = cluster.etcd_endpoints();
             endpoints.rotate_left(cluster.wait_healthy().await?);
             (endpoints.iter().map(Target::anonymous).collect(), Some(cluster))
         } else {

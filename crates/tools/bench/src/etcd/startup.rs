@@ -47,7 +47,7 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupRes
     write(options, servers).await?;
     let last = key(options.keys - 1, options.key_size);
     let cluster = servers.cluster.as_mut().expect("cluster is local");
-    let member = cluster.endpoints().remove(0);
+    let member = cluster.etcd_endpoints().remove(0);
     let mut starts = Vec::new();
     for (previous_exit, signal) in [("killed", Signal::KILL), ("stopped", Signal::TERM)] {
         cluster.signal(0, signal);

@@ -14,9 +14,10 @@ use super::run::{Measurements, Round, Run};
 use super::snapshots;
 use crate::args::FailoverArgs;
 use crate::args::hosts::{PeerTls, Scenario};
+use crate::cluster::LocalCluster;
 use crate::failover::SIGNAL_GRACE_PERIOD;
 use crate::failover_report::milliseconds;
-use crate::target::FailoverTestCluster;
+use crate::target;
 use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use std::hash::{BuildHasher, RandomState};
@@ -51,7 +52,7 @@ pub(super) struct Testbed {
     scenario: Scenario,
     member_count: usize,
     network: Network,
-    cluster: FailoverTestCluster,
+    cluster: LocalCluster,
     history: History,
 }
 
@@ -66,9 +67,11 @@ impl Testbed {
         };
         let network = Network::create(dir, member_count, scenario == Scenario::ProxyKill).await?;
         let layout = network.layout(run.peer_tls == PeerTls::On)?;
-        let settings =
-            if scenario == Scenario::Snapshot { snapshots::settings(run.server) } else { &[] };
-        let cluster = FailoverTestCluster::start(run.server, options, layout, settings).await?;
+        let mut program = target::program(run.server, options)?;
+        if scenario == Scenario::Snapshot {
+            program.settings.extend(snapshots::settings(run.server).iter().map(|&it| it.into()));
+        }
+        let cluster = LocalCluster::start(program, layout).await?;
         if scenario == Scenario::Snapshot {
             snapshots::fill(&cluster).await?;
         }

@@ -1,10 +1,11 @@
 //! Makes a leader send snapshots, and counts them.
 
 use crate::args::FailoverServerKind;
-use crate::target::FailoverTestCluster;
+use crate::cluster::{Endpoints, LocalCluster};
 use crate::{creates, puts};
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use std::fs;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -32,39 +33,41 @@ pub(super) fn settings(server: FailoverServerKind) -> &'static [&'static str] {
     }
 }
 
-pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<()> {
+pub(super) async fn fill(cluster: &LocalCluster) -> Result<()> {
     let address = &cluster.client_addresses()[0];
     let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
-    match cluster {
-        FailoverTestCluster::Etcd(_) => puts::fill(address, VALUES, value).await,
-        FailoverTestCluster::ZooKeeper(_) => creates::fill(address, VALUES, value).await,
+    match cluster.endpoints {
+        Endpoints::Etcd(_) => puts::fill(address, VALUES, value).await,
+        Endpoints::ZooKeeper(..) => creates::fill(address, VALUES, value).await,
     }
 }
 
 /// Prevents a stopped follower from catching up from the leader's log.
-pub(super) async fn outdate(
-    cluster: &FailoverTestCluster,
-    leader: usize,
-    follower: usize,
-) -> Result<()> {
-    match cluster {
-        FailoverTestCluster::Etcd(_) => {
+pub(super) async fn outdate(cluster: &LocalCluster, leader: usize, follower: usize) -> Result<()> {
+    match cluster.endpoints {
+        Endpoints::Etcd(_) => {
             tokio::time::sleep(LOG_RETENTION).await;
             puts::fill(&cluster.client_addresses()[leader], MISSED_WRITES, Bytes::new()).await
         }
         // ZooKeeper purges its log at most once per hour.
-        FailoverTestCluster::ZooKeeper(ensemble) => ensemble.delete_data(follower).await,
+        Endpoints::ZooKeeper(..) => {
+            let dir = cluster.data_dir(follower).join("version-2");
+            let delete = move || {
+                fs::remove_dir_all(&dir).with_context(|| format!("cannot delete {}", dir.display()))
+            };
+            tokio::task::spawn_blocking(delete).await?
+        }
     }
 }
 
 /// Reads the number of sent snapshots from a member's metrics.
-pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> Result<u64> {
-    let (request, metric) = match cluster {
-        FailoverTestCluster::Etcd(_) => (
+pub(super) async fn count_sent(cluster: &LocalCluster, member: usize) -> Result<u64> {
+    let (request, metric) = match cluster.endpoints {
+        Endpoints::Etcd(_) => (
             "GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n",
             "etcd_network_snapshot_send_success",
         ),
-        FailoverTestCluster::ZooKeeper(_) => ("mntr", "zk_snap_count"),
+        Endpoints::ZooKeeper(..) => ("mntr", "zk_snap_count"),
     };
     let address = &cluster.client_addresses()[member];
     let mut response = String::new();

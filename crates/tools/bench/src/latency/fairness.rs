@@ -3,12 +3,12 @@
 
 use super::noise::{Client, Noise, Server};
 use super::sampler::{SampleError, with_timeout};
-use super::{Program, VALUE, settle};
+use super::{VALUE, find_programs, settle};
 use crate::args::latency::FairnessArgs;
 use crate::args::value_name;
+use crate::cluster::{Endpoints, LocalCluster};
 use crate::layout::ClusterLayout;
 use crate::load::RequestStats;
-use crate::target::FailoverTestCluster;
 use anyhow::{Context, Result, anyhow};
 use serde::Serialize;
 use std::convert::Infallible;
@@ -52,15 +52,16 @@ struct Latencies {
 }
 
 pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
-    let programs = Program::find_all(&options.servers, options.seconds)?;
+    let programs = find_programs(&options.servers, options.seconds)?;
     let mut rows = Vec::new();
-    for (&kind, program) in options.servers.peer.iter().zip(&programs) {
+    for (&kind, mut program) in options.servers.peer.iter().zip(programs) {
         let name = value_name(&kind);
         eprintln!("measuring {name}");
 
         let layout =
             ClusterLayout::loopback(options.members, options.servers.dir.as_deref(), options.tls)?;
-        let cluster = program.start(layout, &[QUOTA_FLAG.to_owned()]).await?;
+        program.settings.extend(program.is_etcd.then(|| QUOTA_FLAG.to_owned()));
+        let cluster = LocalCluster::start(program, layout).await?;
         let result =
             async { measure_member(&cluster, settle(&cluster, kind).await?, &name, options).await }
                 .await;
@@ -88,16 +89,15 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
 }
 
 async fn measure_member(
-    cluster: &FailoverTestCluster,
+    cluster: &LocalCluster,
     member: usize,
     name: &str,
     options: &FairnessArgs,
 ) -> Result<Vec<Row>> {
-    let server = match cluster {
-        FailoverTestCluster::Etcd(cluster) => Server::Etcd(cluster.endpoints().swap_remove(member)),
-        FailoverTestCluster::ZooKeeper(ensemble) => {
-            let (mut addresses, tls) = ensemble.bench_endpoints();
-            Server::ZooKeeper(addresses.swap_remove(member), tls)
+    let server = match &cluster.endpoints {
+        Endpoints::Etcd(endpoints) => Server::Etcd(endpoints[member].clone()),
+        Endpoints::ZooKeeper(addresses, tls) => {
+            Server::ZooKeeper(addresses[member].clone(), tls.clone())
         }
     };
 

@@ -1,10 +1,12 @@
 //! Runs the standalone Java ZooKeeper server and tools that `cargo xtask peers` installs.
 
-use std::fs::{self, File};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use launcher::MemberProcess;
+use launcher::zookeeper::{SERVER_CLASS, base_config, classpath, four_letter_word};
+use std::fs;
+use std::io::Write;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 #[allow(dead_code, unreachable_pub, reason = "shared with other test crates")]
@@ -33,10 +35,8 @@ impl Java {
     pub(crate) fn find(bundle: &str) -> Option<Java> {
         let java = peer("java/bin/java")?;
         let dir = peer(bundle)?;
-        let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath");
-        let classpath: Vec<String> =
-            jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
-        Some(Java { java, classpath: classpath.join(":"), archive: dir.join("classes.jsa") })
+        let classpath = classpath(&dir).expect("read classpath");
+        Some(Java { java, classpath, archive: dir.join("classes.jsa") })
     }
 
     fn command(&self, class: &str) -> Command {
@@ -66,25 +66,15 @@ impl Java {
     /// ready.
     pub(crate) fn serve(&self, data: &Path, lines: &[&str]) -> Server<'_> {
         let port = ports::free_ports(1)[0];
-        let mut config = format!(
-            "dataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
-             4lw.commands.whitelist=*\ntickTime=2000\n",
-            data.display()
-        );
+        let mut config = base_config(data, Some(Ipv4Addr::LOCALHOST), port)
+            + "admin.enableServer=false\n4lw.commands.whitelist=*\ntickTime=2000\n";
         lines.iter().for_each(|line| config += &format!("{line}\n"));
         let config_path = data.with_extension("cfg");
         fs::write(&config_path, config).expect("write zoo.cfg");
-        let log = data.with_extension("log");
-        let output = File::create(&log).expect("create log file");
-        let child = self
-            .command("org.apache.zookeeper.server.quorum.QuorumPeerMain")
-            .arg(config_path)
-            .stdin(Stdio::null())
-            .stdout(output.try_clone().expect("clone log file handle"))
-            .stderr(output)
-            .spawn()
-            .expect("spawn java");
-        let mut server = Server { java: self, port, log, child };
+        let logs = tempfile::tempdir().expect("create temp dir");
+        let mut process = MemberProcess::new(logs.path(), "server");
+        process.spawn(self.command(SERVER_CLASS).arg(config_path)).expect("spawn java");
+        let mut server = Server { java: self, port, process, _logs: logs };
         server.wait_serving();
         server
     }
@@ -94,17 +84,18 @@ impl Java {
 pub(crate) struct Server<'a> {
     java: &'a Java,
     port: u16,
-    log: PathBuf,
-    child: Child,
+    process: MemberProcess,
+    _logs: tempfile::TempDir,
 }
 
 impl Server<'_> {
     fn wait_serving(&mut self) {
         let start = Instant::now();
-        while !self.four_letter_word("srvr").is_some_and(|response| response.contains("Mode:")) {
-            let exited = self.child.try_wait().expect("poll server process").is_some();
+        let address = (Ipv4Addr::LOCALHOST, self.port);
+        let srvr = || four_letter_word(address, "srvr", Duration::from_secs(10));
+        while !srvr().is_ok_and(|response| response.contains("Mode:")) {
             assert!(
-                !exited && start.elapsed() < Duration::from_secs(60),
+                !self.process.has_exited() && start.elapsed() < Duration::from_secs(60),
                 "server did not become ready:\n{}",
                 self.log()
             );
@@ -112,18 +103,9 @@ impl Server<'_> {
         }
     }
 
-    fn four_letter_word(&self, word: &str) -> Option<String> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).ok()?;
-        stream.set_read_timeout(Some(Duration::from_secs(10))).ok()?;
-        stream.write_all(word.as_bytes()).ok()?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response).ok()?;
-        Some(response)
-    }
-
     /// The server's log output.
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
+        self.process.log_text()
     }
 
     /// Runs `commands` in zkCli and returns its stdout.
@@ -146,15 +128,7 @@ impl Server<'_> {
     }
 
     pub(crate) fn kill(mut self) -> String {
-        self.child.kill().expect("kill server");
-        self.child.wait().expect("wait for server");
+        self.process.kill();
         self.log()
-    }
-}
-
-impl Drop for Server<'_> {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -1,13 +1,13 @@
-//! Describes and runs one member process, for `quorate dev`, `quorate bench` and the tests.
+//! The process of one member.
 
 use anyhow::{Context, Result};
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// A restartable process that appends its output to a log file. Dropping it does not stop the
-/// process.
+/// A restartable process that appends its output to a log file. Dropping it kills the process.
 pub struct MemberProcess {
     pub log: PathBuf,
     child: Option<Child>,
@@ -20,7 +20,9 @@ impl MemberProcess {
     }
 
     pub fn spawn(&mut self, command: &mut Command) -> Result<()> {
-        command.stdin(Stdio::null()).stdout(open_log(&self.log)?).stderr(open_log(&self.log)?);
+        let log = File::options().create(true).append(true).mode(0o600).open(&self.log);
+        let log = log.with_context(|| format!("cannot write {}", self.log.display()))?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.child = Some(
             command
                 .spawn()
@@ -36,8 +38,9 @@ impl MemberProcess {
     }
 
     pub fn signal(&self, signal: Signal) {
-        if let Some(pid) = self.pid() {
-            super::send(pid, signal);
+        if let Some(child) = &self.child {
+            // The process may have exited already.
+            let _ = kill_process(Pid::from_child(child), signal);
         }
     }
 
@@ -60,21 +63,8 @@ impl MemberProcess {
     }
 }
 
-/// Opens a member's log for appending.
-pub fn open_log(path: &Path) -> Result<File> {
-    let file = storage::permissions::open(File::options().create(true).append(true), path);
-    file.with_context(|| format!("cannot write {}", path.display()))
-}
-
-/// The flags that name an etcd member and its data directory in `dir`. Each pair has the listen URL
-/// and the advertised URL.
-pub fn etcd_flags(dir: &Path, name: &str, client: [&str; 2], peer: [&str; 2]) -> Vec<String> {
-    vec![
-        format!("--name={name}"),
-        format!("--data-dir={}", dir.join(name).display()),
-        format!("--listen-client-urls={}", client[0]),
-        format!("--advertise-client-urls={}", client[1]),
-        format!("--listen-peer-urls={}", peer[0]),
-        format!("--initial-advertise-peer-urls={}", peer[1]),
-    ]
+impl Drop for MemberProcess {
+    fn drop(&mut self) {
+        self.kill();
+    }
 }
