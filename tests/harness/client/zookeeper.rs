@@ -1,5 +1,6 @@
 //! The client's requests in ZooKeeper's protocol. Like a library, it resumes its session on a new
-//! connection.
+//! connection. Faults are expected, so a timeout is a result here, whereas it fails the test in
+//! [`crate::support::zookeeper::client`].
 
 use super::{Ack, Connection, Contents, Failure};
 use crate::support::zookeeper::client::{PERSISTENT, acl, get, set};

@@ -4,6 +4,8 @@
 //! revision, so no search is needed. Operations are sorted by revision and replayed on a model,
 //! each response is compared, and one sweep checks that order against real time, in O(n log n)
 //! overall. Indeterminate writes are resolved from the audit watcher's events.
+//!
+//! The sweep is the simulator's. The replay differs, because a client cannot see the log.
 
 use super::model::{Change, Entry, Key, Operation, State, Step};
 use crate::harness::history::{self, order_violations};

@@ -1,5 +1,7 @@
 //! A naive reference model of the nodes that [`super::tree_clients`] share. It executes requests,
 //! not transactions, and shares no logic with the tree.
+//!
+//! Unlike the model in the tree's tests, it has identities, TTL nodes and watch events.
 
 use bytes::Bytes;
 use std::collections::BTreeMap;

@@ -1,4 +1,6 @@
 //! A minimal reference model of the tree: a map, without pending transactions, slots or ACL keys.
+//!
+//! Unlike the simulator's model, it has `multi`, sequential nodes, sessions and the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use znodes::{Acl, CreateMode, ErrorCode, MultiOpResult, OpResponse, Response, Stat, WriteOp};

@@ -1,4 +1,7 @@
 //! A naive reference model of etcd's keyspace. It retains all history, even after compaction.
+//!
+//! Unlike the model in the keyspace's tests, it records the events that watches must deliver, and
+//! answers a read as of an earlier entry.
 
 use bytes::Bytes;
 use consensus::{SmallMap, SmallSet};
