@@ -1,4 +1,8 @@
 //! A test cluster with simulated disks and network.
+//!
+//! The scripts' driver cannot replace it: these tests need a state machine of their own, with
+//! timers, incremental commands and snapshot chunks, and they step the queues between a member's
+//! two halves by hand.
 
 use bytes::Bytes;
 use consensus::{
