@@ -66,7 +66,7 @@ fn dry_run(options: &args::CheckArgs) -> Result<CheckReport, StartupFailure> {
         }
         return etcd_server::command::dry_run(&options.flags, environment);
     };
-    let bytes = std::fs::read(path).map_err(|error| StartupFailure {
+    let bytes = storage::whole_file::read(path).map_err(|error| StartupFailure {
         reason: format!("cannot read {}: {error}", path.display()),
         code: 2,
     })?;

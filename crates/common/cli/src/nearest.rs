@@ -23,8 +23,11 @@ pub fn is_security_setting(name: &str) -> bool {
 
 /// Returns the known name closest to `input`, if it is close enough to suggest.
 pub fn nearest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let distance_max = (input.len() / 3).max(2);
+    let length = input.chars().count();
+    let distance_max = (length / 3).max(2);
     known
+        // The distance is at least the difference in length, and takes quadratic time to compute.
+        .filter(|name| name.chars().count().abs_diff(length) <= distance_max)
         .map(|name| (osa_distance(input, name), name))
         .min()
         .filter(|(edits, _)| *edits <= distance_max)
@@ -43,6 +46,7 @@ mod tests {
             ("datadir", Some("data-dir")),
             ("listen-client-url", Some("listen-client-urls")),
             ("frobnicate", None),
+            ("🔑🔑🔑🔑", None),
         ] {
             assert_eq!(nearest(input, known.into_iter()), expected, "{input}");
         }

@@ -2,7 +2,8 @@
 
 use anyhow::{Context, Result};
 use rpassword::ConfigBuilder;
-use std::io::{self, IsTerminal};
+use std::io::{self, BufRead, IsTerminal, Read};
+use storage::whole_file::BYTES_MAX;
 
 /// Shows `prompt` only on a terminal.
 pub fn read(prompt: &str) -> Result<String> {
@@ -27,6 +28,8 @@ fn read_without_echo(prompt: &str) -> io::Result<String> {
 
 fn read_line() -> io::Result<String> {
     let mut line = String::new();
-    io::stdin().read_line(&mut line)?;
+    if io::stdin().lock().take(BYTES_MAX as u64 + 1).read_line(&mut line)? > BYTES_MAX {
+        return Err(io::Error::other("the first line of the input exceeds 1 MiB"));
+    }
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())
 }

@@ -4,18 +4,36 @@
 use encoding_rs::Encoding;
 use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::Path;
-use std::{fmt, fs, io};
+use std::{fmt, io};
+use storage::whole_file;
+
+/// Maximum number of settings in a configuration file. Each unknown one is compared with all known
+/// names.
+pub const SETTINGS_MAX: usize = 2000;
 
 /// Reads a text file, and converts it with [`utf8`]. Rejects UTF-16 without a byte order mark,
 /// which parsers would misread.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    let bytes = fs::read(path)?;
-    if matches!(bytes[..], [1..=u8::MAX, 0, ..] | [0, 1..=u8::MAX, ..]) {
+    decode(&whole_file::read(path)?)
+}
+
+/// Like [`read`], with the limit of [`whole_file::read_large`].
+pub fn read_large(path: &Path) -> io::Result<Vec<u8>> {
+    decode(&whole_file::read_large(path)?)
+}
+
+/// The reason for rejecting a file that exceeds [`SETTINGS_MAX`].
+pub fn too_many_settings() -> String {
+    format!("more than {SETTINGS_MAX} settings; check that the path names the right file")
+}
+
+fn decode(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    if matches!(bytes, [1..=u8::MAX, 0, ..] | [0, 1..=u8::MAX, ..]) {
         let reason =
             "the file has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8";
         return Err(io::Error::new(ErrorKind::InvalidData, reason));
     }
-    Ok(utf8(&bytes))
+    Ok(utf8(bytes))
 }
 
 /// Prints text to stdout. A closed pipe is not an error.
@@ -104,7 +122,7 @@ mod tests {
     fn utf16_without_byte_order_mark_is_rejected() {
         let file = tempfile::NamedTempFile::new().unwrap();
         for bytes in [b"a\0=\0", b"\0a\0="] {
-            fs::write(&file, bytes).unwrap();
+            std::fs::write(&file, bytes).unwrap();
             assert!(
                 read(file.path())
                     .unwrap_err()

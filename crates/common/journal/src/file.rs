@@ -163,9 +163,16 @@ impl Journal {
             let bytes = match disk.open(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 opened => opened.and_then(|file| {
-                    let mut bytes = vec![0; usize::try_from(file.len()?).unwrap_or(usize::MAX)];
-                    let count = file.read_at(0, &mut bytes)?;
+                    // The writer rotates a file long before it has this size.
+                    let length = file.len()?;
+                    let start = length.saturating_sub(2 * BYTES_MAX);
+                    let mut bytes = vec![0; (length - start) as usize];
+                    let count = file.read_at(start, &mut bytes)?;
                     bytes.truncate(count);
+                    if start > 0 {
+                        let cut_line = bytes.iter().take_while(|&&byte| byte != b'\n').count();
+                        bytes.drain(..cut_line);
+                    }
                     Ok(bytes)
                 }),
             };

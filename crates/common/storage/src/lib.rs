@@ -9,6 +9,7 @@
 //! - [`permissions`] keeps new files and directories private.
 //! - [`Reserve`] holds back space for the case that the disk fills up.
 //! - [`ZeroFill`] decides when a log is filled with zeros ahead of its records.
+//! - [`whole_file`] reads configuration and key files, up to a limit.
 //! - [`paced`] makes a long read yield the CPU.
 //!
 //! This crate starts no threads, so the simulator runs the same code on a simulated disk.
@@ -35,6 +36,7 @@ pub mod scrub;
 mod size;
 mod torn;
 mod wal;
+pub mod whole_file;
 mod zero_fill;
 
 pub use disk::{

@@ -8,7 +8,6 @@ use super::policy::Policy;
 use super::settings::{CertificateAndKeyPaths, Settings};
 use super::store::{KeyStoreContents, PasswordSource, StoreFormatAndPassword, StoreKind};
 use openssl::pkey::{PKey, Private};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -84,7 +83,7 @@ impl Part {
 
 impl LoadedFile {
     fn read(path: &Path, store: &StoreFormatAndPassword) -> Result<LoadedFile, TlsSetupError> {
-        let bytes = fs::read(path)
+        let bytes = storage::whole_file::read_large(path)
             .map_err(|source| TlsSetupError::Read { path: path.to_owned(), source })?;
         // These bytes may stay in use after the password file has changed. Only a file that needs
         // the password fails without it.

@@ -4,7 +4,6 @@ use super::error::TlsSetupError;
 use super::{jks, pkcs12};
 use openssl::error::ErrorStack;
 use std::fmt;
-use std::fs;
 use std::path::PathBuf;
 
 /// The format and password of a key store.
@@ -68,7 +67,7 @@ impl PasswordSource {
             PasswordSource::Text(text) => Ok(text.clone()),
             PasswordSource::File(path) => {
                 let read_error = |source| TlsSetupError::Read { path: path.clone(), source };
-                let bytes = fs::read(path).map_err(read_error)?;
+                let bytes = storage::whole_file::read(path).map_err(read_error)?;
                 let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
                 if is_malformed {
                     return Err(read_error(std::io::Error::other(

@@ -63,7 +63,7 @@ fn as_go(variables: Variables<'_>) -> Vec<Certificate> {
         files.filter_map(|path| path.canonicalize().ok()).filter(|path| path.is_file()).collect();
     let blocks: BTreeSet<String> = files
         .iter()
-        .filter_map(|path| fs::read(path).ok())
+        .filter_map(|path| storage::whole_file::read_large(path).ok())
         .flat_map(|bytes| pem::certificate_blocks(&bytes))
         .collect();
     blocks.iter().filter_map(|block| pem::certificates(block.as_bytes()).ok()).flatten().collect()
@@ -79,7 +79,7 @@ fn as_java(variables: Variables<'_>) -> Option<Vec<Certificate>> {
         .flat_map(|home| JAVA_STORES.map(|store| Path::new(&home).join(store)));
     let bytes = in_home
         .chain(DISTRIBUTION_JAVA_STORES.map(PathBuf::from))
-        .find_map(|path| fs::read(path).ok())?;
+        .find_map(|path| storage::whole_file::read_large(path).ok())?;
     let store = ["", "changeit"]
         .into_iter()
         .find_map(|password| KeyStoreContents::read(&bytes, password).ok());

@@ -10,7 +10,7 @@ use crate::layout::Layout;
 use crate::marker::{MarkerFile, WalMoveStage};
 use crate::wal_directory::{ConfiguredWalDir, MemberDirs, WalOwner};
 use consensus::{HardState, Position, StateMachine};
-use std::fs::{self, File, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::{
@@ -125,7 +125,7 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
 
 /// Reads the owner of a WAL directory, which may be read-only.
 fn owner(dir: &Path) -> Result<WalOwner, OpenError> {
-    let text = fs::read(dir.join(LOG_MARKER)).map_err(disk_error(
+    let text = storage::whole_file::read(dir.join(LOG_MARKER)).map_err(disk_error(
         &Disk::real(dir),
         DiskOperation::Read,
         LOG_MARKER,

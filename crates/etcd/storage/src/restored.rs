@@ -57,7 +57,7 @@ impl PendingRestore {
     }
 
     fn read_file(path: &Path, current_revision: i64) -> Option<PendingRestore> {
-        let contents = match std::fs::read_to_string(path) {
+        let contents = match storage::whole_file::read_to_string(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return None,
             result => result.unwrap_or_default(),
         };

@@ -52,7 +52,7 @@ impl PodDir {
         Marks {
             is_forming: self.0.join(FORMING).exists(),
             is_foreign: self.0.join(FOREIGN).exists(),
-            outdated_by: fs::read_to_string(self.0.join(OUTDATED))
+            outdated_by: storage::whole_file::read_to_string(self.0.join(OUTDATED))
                 .ok()
                 .and_then(|text| text.trim().parse().ok()),
         }
@@ -101,7 +101,9 @@ impl PodDir {
     }
 
     pub(crate) fn recovery_failure(&self) -> Option<String> {
-        fs::read_to_string(self.0.join(RECOVERY_FAILURE)).ok().filter(|reason| !reason.is_empty())
+        storage::whole_file::read_to_string(self.0.join(RECOVERY_FAILURE))
+            .ok()
+            .filter(|reason| !reason.is_empty())
     }
 
     /// Moves `data` here in one step, in place of the data that was set aside before. Returns its
@@ -140,7 +142,7 @@ impl PodDir {
 
     fn read(&self, name: &str) -> Result<Option<Lineage>> {
         let path = self.0.join(name);
-        match fs::read(&path) {
+        match storage::whole_file::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             read => serde_json::from_slice(
                 &read.with_context(|| format!("cannot read {}", path.display()))?,

@@ -127,7 +127,8 @@ fn group_by_cluster(mut sources: Vec<LoadedJournal>) -> Result<Vec<(Option<Strin
 fn read_files(files: &[PathBuf]) -> Result<LoadedJournal> {
     let mut journal = String::new();
     for file in files {
-        let bytes = text::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let bytes =
+            text::read_large(file).with_context(|| format!("cannot read {}", file.display()))?;
         let content = String::from_utf8_lossy(&bytes);
         if !bytes.is_empty() && parse(&content).is_empty() {
             bail!(

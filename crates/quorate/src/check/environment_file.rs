@@ -5,11 +5,15 @@
 //!
 //! Libraries for `.env` files follow other rules than systemd, and cannot report these differences.
 
-use std::collections::BTreeMap;
+use anyhow::{bail, ensure};
+use cli::text::{SETTINGS_MAX, too_many_settings};
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::Chars;
 
 /// The variable in which Debian's services keep flags.
 const DAEMON_ARGS: &str = "DAEMON_ARGS";
+/// Maximum size of a variable that Linux passes to a process (`MAX_ARG_STRLEN` with 4 KiB pages).
+const VALUE_BYTES_MAX: usize = 128 << 10;
 const LINE_ENDS: [char; 2] = ['\n', '\r'];
 const BLANKS: [char; 2] = [' ', '\t'];
 const WHITESPACE: [char; 4] = [' ', '\t', '\n', '\r'];
@@ -36,13 +40,14 @@ const NO_VALUE: &str = "ignored, because the line has no `=`";
 pub(super) struct EnvironmentFile {
     pub(super) variables: BTreeMap<String, String>,
     pub(super) warnings: Vec<String>,
+    warned: BTreeSet<String>,
 }
 
 impl EnvironmentFile {
-    /// Fails if systemd would reject the whole file.
-    pub(super) fn parse(bytes: &[u8]) -> Result<EnvironmentFile, &'static str> {
+    /// Fails if systemd would reject the whole file, or if it has too many settings.
+    pub(super) fn parse(bytes: &[u8]) -> anyhow::Result<EnvironmentFile> {
         if bytes.contains(&0) {
-            return Err("systemd cannot read UTF-16 or NUL bytes; save the file as UTF-8");
+            bail!("systemd cannot read UTF-16 or NUL bytes; save the file as UTF-8");
         }
         let content = String::from_utf8_lossy(bytes);
         let is_utf8 = content.as_bytes() == bytes;
@@ -67,7 +72,7 @@ impl EnvironmentFile {
                         .iter()
                         .any(|text| text.contains(char::REPLACEMENT_CHARACTER))
                 {
-                    return Err(
+                    bail!(
                         "systemd rejects a file with invalid UTF-8 in an assignment; save the file \
                          as UTF-8",
                     );
@@ -82,6 +87,10 @@ impl EnvironmentFile {
                 rest = later_lines;
             }
             continues_comment = is_comment && line.ends_with('\\');
+        }
+        ensure!(file.variables.len() <= SETTINGS_MAX, too_many_settings());
+        for (name, value) in &file.variables {
+            ensure!(value.len() <= VALUE_BYTES_MAX, "{name:.64} exceeds 128 KiB; shorten it");
         }
         Ok(file)
     }
@@ -137,7 +146,7 @@ impl EnvironmentFile {
 
     fn warn(&mut self, name: &str, reason: &str) {
         let warning = format!("{name}: {reason}");
-        if !self.warnings.contains(&warning) {
+        if self.warned.insert(warning.clone()) {
             self.warnings.push(warning);
         }
     }
@@ -208,7 +217,9 @@ impl Value {
 
     fn push_ambiguous(&mut self, character: char, ambiguity: &'static str) {
         self.text.push(character);
-        self.ambiguities.push(ambiguity);
+        if !self.ambiguities.contains(&ambiguity) {
+            self.ambiguities.push(ambiguity);
+        }
     }
 }
 
@@ -273,5 +284,17 @@ mod tests {
         )
         .unwrap();
         assert_eq!(file.flags(), ["--name=m 1", "--cors", ""]);
+    }
+
+    #[test]
+    fn settings_are_limited() {
+        let parse = |count| {
+            let content: String = (0..count).map(|number| format!("ETCD_{number}=1\n")).collect();
+            EnvironmentFile::parse(content.as_bytes())
+        };
+        assert!(parse(SETTINGS_MAX).is_ok());
+        assert!(parse(SETTINGS_MAX + 1).is_err());
+        let long = format!("ETCD_A={}", "x".repeat(VALUE_BYTES_MAX + 1));
+        assert!(EnvironmentFile::parse(long.as_bytes()).is_err());
     }
 }

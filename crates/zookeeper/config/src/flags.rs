@@ -47,6 +47,8 @@ const CLIENT_VARIABLES: [(&str, Syntax); 5] = [
 ];
 /// Maximum nesting of option files: an argument file may name a VM options file.
 const FILE_DEPTH_MAX: usize = 2;
+/// Maximum number of option files. Each may name many others.
+const OPTION_FILES_MAX: usize = 16;
 /// The scripts that zkEnv.sh reads, in its order.
 const SCRIPTS: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 /// zkServer.sh translates this variable into a flag.
@@ -94,6 +96,8 @@ pub struct SystemPropertyFlags {
     pub agents: Vec<String>,
     /// The names of the JMX variables that are set.
     pub jmx_variables: Vec<&'static str>,
+    /// The number of option files that have been read.
+    pub option_files: usize,
 }
 
 /// Collects the flags that zkServer.sh would pass for a zoo.cfg in `dir`. `env_var` looks up
@@ -212,6 +216,10 @@ impl SystemPropertyFlags {
         locate: &dyn Fn(&Path) -> PathBuf,
     ) -> Result<(), ConfigError> {
         let VariableValueWord { text, location, conditional } = option;
+        if self.flags.len() + self.agents.len() + self.warnings.len() >= text::SETTINGS_MAX {
+            let message = text::too_many_settings();
+            return Err(ConfigError::InvalidSetting { location, message });
+        }
         let argument_file =
             text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
         if let Some(property) = text.strip_prefix("-D") {
@@ -231,11 +239,18 @@ impl SystemPropertyFlags {
             if depth == FILE_DEPTH_MAX {
                 return Err(error("option files are nested too deeply"));
             }
+            self.option_files += 1;
+            if self.option_files > OPTION_FILES_MAX {
+                return Err(error(&format!(
+                    "more than {OPTION_FILES_MAX} option files; merge some"
+                )));
+            }
             let bytes = text::read(&locate(Path::new(path)))
                 .map_err(|reason| error(&reason.to_string()))?;
             let chars: Vec<char> = String::from_utf8_lossy(&bytes).chars().collect();
+            let line_ends: Vec<usize> = (0..chars.len()).filter(|&at| chars[at] == '\n').collect();
             let source = |at: usize| {
-                KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count())
+                KeySource::Line(path.into(), 1 + line_ends.partition_point(|&end| end < at))
             };
             let options = match argument_file {
                 Some(_) => options::split_argument_file(&chars),
@@ -443,5 +458,23 @@ mod tests {
         assert_eq!(values, ["1\t#2", "open", "#\\t 3", "4"]);
         fs::write(&vm, format!("@{arguments}")).unwrap();
         assert!(read().unwrap_err().to_string().contains("nested too deeply"));
+    }
+
+    #[test]
+    fn scripts_and_option_files_are_limited() {
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let options = dir.path().join("options");
+        fs::write(&options, "-Da=1").expect("write options");
+        let jvmflags = |word: &str, count| format!("JVMFLAGS='{}'", word.repeat(count));
+        for (java_env, expected) in [
+            (format!("A=x\n{}", "A=$A$A\n".repeat(23)), "expand to more than"),
+            (format!("A={}x{}", "${B:-".repeat(33), "}".repeat(33)), "32 levels"),
+            (jvmflags("-Da ", text::SETTINGS_MAX + 1), "2000 settings"),
+            (jvmflags(&format!("@{} ", options.display()), 17), "16 option files"),
+        ] {
+            fs::write(dir.path().join("java.env"), java_env).expect("write java.env");
+            let error = read(Some(dir.path()), &|_| None).expect_err(expected).to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

@@ -11,8 +11,9 @@
 mod locate;
 
 use super::error::{ConfigError, KeySource};
-use super::system_properties::{PropertyError, SystemProperties};
+use super::system_properties::{EXPANDED_BYTES_MAX, PropertyError, SystemProperties};
 use cli::text;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 /// The system property that names the file.
@@ -69,11 +70,12 @@ pub fn read(
     let files = locate::locate(location, system)?;
     let properties = files.expands_properties.then_some(system);
     let mut sections: Vec<Section> = Vec::new();
+    let mut names = BTreeSet::new();
     for path in &files.paths {
         let error = |reason| ConfigError::File { path: path.clone(), reason };
         let bytes = text::read(path).map_err(|reason| error(reason.to_string()))?;
         for section in parse(path, &String::from_utf8_lossy(&bytes), properties)? {
-            if sections.iter().any(|earlier| earlier.name == section.name) {
+            if !names.insert(section.name.clone()) {
                 return Err(error(format!(
                     "section {} is defined twice; remove one definition",
                     section.name
@@ -91,8 +93,9 @@ fn parse(
     properties: Option<&SystemProperties>,
 ) -> Result<Vec<Section>, ConfigError> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let parse =
-        |has_quirks| sections(Reader { path, properties, rest: &text, line: 1, has_quirks });
+    let parse = |has_quirks| {
+        sections(Reader { path, properties, rest: &text, line: 1, expanded_bytes: 0, has_quirks })
+    };
     // The quirks hide the cause of a syntax error, so the first attempt provides the message.
     parse(false).or_else(|error| parse(true).map_err(|_| error))
 }
@@ -133,6 +136,8 @@ struct Reader<'a> {
     properties: Option<&'a SystemProperties>,
     rest: &'a str,
     line: usize,
+    /// The total size of the values so far.
+    expanded_bytes: usize,
     /// As in Java, the end of a line closes a quote, non-ASCII spaces are letters, and any token
     /// can name a section.
     has_quirks: bool,
@@ -181,12 +186,16 @@ impl Reader<'_> {
         }
     }
 
-    fn expand(&self, value: String) -> Result<String, PropertyError> {
+    fn expand(&mut self, value: String) -> Result<String, PropertyError> {
         let Some(properties) = self.properties else { return Ok(value) };
         if value.is_empty() {
             return Ok(value);
         }
         let expanded = properties.expand(&value)?;
+        self.expanded_bytes += expanded.len();
+        if self.expanded_bytes > EXPANDED_BYTES_MAX {
+            return Err(PropertyError::LongExpansion);
+        }
         if expanded.is_empty() { Err(PropertyError::EmptyExpansion(value)) } else { Ok(expanded) }
     }
 
@@ -396,5 +405,17 @@ mod tests {
             sections[0].modules[0].options,
             expected.map(|(key, value)| (key.to_owned(), value.to_owned()))
         );
+    }
+
+    #[test]
+    fn expansion_is_limited_for_the_whole_file() {
+        let mut properties = SystemProperties::default();
+        properties.define("a".to_owned(), Ok("x".repeat(EXPANDED_BYTES_MAX / 2)));
+        let expands = |options: &str| {
+            let text = format!("Server {{ X required {options}; }};");
+            parse(Path::new("jaas.conf"), &text, Some(&properties)).is_ok()
+        };
+        assert!(expands("k='${a}' l='${a}'"));
+        assert!(!expands("k='${a}' l='${a}' m='${a}'") && !expands("k='${a}${a}${a}'"));
     }
 }

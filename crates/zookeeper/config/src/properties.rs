@@ -42,10 +42,14 @@ pub fn load(path: &Path) -> Result<Vec<Property>, ConfigError> {
 
 /// Parses the content of the file at `path`.
 pub fn parse_file(path: &Path, bytes: &[u8]) -> Result<Vec<Property>, ConfigError> {
-    parse(bytes).map_err(|bad| ConfigError::InvalidSetting {
+    let properties = parse(bytes).map_err(|bad| ConfigError::InvalidSetting {
         location: KeySource::Line(path.to_owned(), bad.line),
         message: "\\u must be followed by four hexadecimal digits".to_owned(),
-    })
+    })?;
+    if properties.len() > text::SETTINGS_MAX {
+        return Err(ConfigError::File { path: path.to_owned(), reason: text::too_many_settings() });
+    }
+    Ok(properties)
 }
 
 /// Returns all properties in file order, including duplicates. Keys and values are trimmed, as in
@@ -78,13 +82,14 @@ fn logical_lines(text: &str) -> Vec<(usize, String)> {
         if joined.is_empty() || joined.starts_with(['#', '!']) {
             continue;
         }
-        // An unescaped trailing backslash continues the line.
-        while joined.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1 {
+        // An unescaped trailing backslash continues the line. The earlier parts end with escaped
+        // ones, which do not change the result.
+        let mut last_part = line;
+        while last_part.chars().rev().take_while(|&c| c == '\\').count() % 2 == 1 {
             joined.pop();
-            match lines.next() {
-                Some((next, _)) => joined.push_str(next.trim_start_matches(is_blank)),
-                None => break,
-            }
+            let Some((next, _)) = lines.next() else { break };
+            joined.push_str(next.trim_start_matches(is_blank));
+            last_part = next;
         }
         logical.push((number, joined));
     }
@@ -191,5 +196,12 @@ mod tests {
     fn invalid_escape_is_rejected() {
         assert_eq!(parse(b"a=b\nc=\\u00g0"), Err(BadEscape { line: 2 }));
         assert_eq!(parse(b"c=\\u12"), Err(BadEscape { line: 1 }));
+    }
+
+    #[test]
+    fn settings_are_limited() {
+        let parse = |count| parse_file(Path::new("zoo.cfg"), "a\n".repeat(count).as_bytes());
+        assert!(parse(text::SETTINGS_MAX).is_ok());
+        assert!(parse(text::SETTINGS_MAX + 1).unwrap_err().to_string().contains("2000 settings"));
     }
 }

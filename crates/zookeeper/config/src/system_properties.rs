@@ -4,6 +4,9 @@
 use crate::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
 
+/// Maximum size of the expanded values of one file.
+pub(crate) const EXPANDED_BYTES_MAX: usize = 1 << 20;
+
 /// Values by name. An error explains why a value cannot be determined without running a script.
 #[derive(Clone, Debug, Default)]
 pub struct SystemProperties(BTreeMap<String, Result<String, PropertyError>>);
@@ -17,6 +20,8 @@ pub enum PropertyError {
     Undefined(String),
     #[error("{0} expands to an empty value")]
     EmptyExpansion(String),
+    #[error("the values exceed 1 MiB with all properties expanded; shorten the properties")]
+    LongExpansion,
 }
 
 impl From<PropertyError> for ConfigError {
@@ -85,6 +90,9 @@ impl SystemProperties {
                     expanded +=
                         &self.get(name)?.ok_or_else(|| PropertyError::Undefined(name.to_owned()))?
                 }
+            }
+            if expanded.len() > EXPANDED_BYTES_MAX {
+                return Err(PropertyError::LongExpansion);
             }
             text = rest;
         }

@@ -27,7 +27,8 @@ impl KeytabPathAndPrincipal {
     pub fn find(path: &Path, principal: &str) -> Result<KeytabPathAndPrincipal, KerberosError> {
         let invalid_keytab =
             |reason: String| KerberosError::InvalidKeytab { path: path.to_owned(), reason };
-        let bytes = std::fs::read(path).map_err(|error| invalid_keytab(error.to_string()))?;
+        let bytes = storage::whole_file::read_large(path)
+            .map_err(|error| invalid_keytab(error.to_string()))?;
         let entries = entries::parse(&bytes).ok_or_else(|| {
             invalid_keytab(
                 "invalid file format: create it with kadmin's ktadd or with ktutil".to_owned(),
@@ -68,7 +69,7 @@ impl KeytabPathAndPrincipal {
 
     /// A keytab with the current keys of this principal, and of no other.
     pub(crate) fn own_keys(&self) -> Option<MemoryFile> {
-        let bytes = std::fs::read(&self.path).ok()?;
+        let bytes = storage::whole_file::read_large(&self.path).ok()?;
         let own =
             entries::parse(&bytes)?.into_iter().filter(|entry| entry.principal == self.principal);
         MemoryFile::new(&entries::encode(own)).ok()

@@ -410,7 +410,7 @@ pub(crate) fn stored_memberships(data_dir: &Path) -> Result<StoredMemberships, S
 /// Whether Java has run on the data since Quorate did. Damaged files are left to the repair at
 /// startup.
 pub(crate) fn was_used_by_java(data_dir: &Path, log_dir: &Path) -> bool {
-    let epoch = std::fs::read_to_string(data_dir.join("version-2/currentEpoch"))
+    let epoch = storage::whole_file::read_to_string(data_dir.join("version-2/currentEpoch"))
         .ok()
         .and_then(|text| text.trim().parse().ok());
     let was_used = |epoch| {

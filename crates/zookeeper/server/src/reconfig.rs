@@ -105,7 +105,7 @@ impl DynamicConfigFiles {
         self.write(&file, b"")?;
         remove_file(&file)?;
         // An individually mounted file cannot be replaced.
-        self.write(&self.zoo_cfg, &std::fs::read(&self.zoo_cfg)?)
+        self.write(&self.zoo_cfg, &storage::whole_file::read(&self.zoo_cfg)?)
     }
 
     /// Durably stores the active membership and the pending one, if any.
@@ -150,7 +150,7 @@ impl DynamicConfigFiles {
     /// Points zoo.cfg to the dynamic file and removes the keys that moved there. Other lines are
     /// preserved.
     fn rewrite(&self, dynamic: &Path, ensemble: &Ensemble) -> io::Result<()> {
-        let before = std::fs::read(&self.zoo_cfg)?;
+        let before = storage::whole_file::read(&self.zoo_cfg)?;
         let lines = logical_lines(&before);
         if !lines.iter().any(|line| key(line) == b"dynamicConfigFile") {
             self.write(&self.with_suffix(".bak"), &before)?;

@@ -194,7 +194,7 @@ fn container_token() -> Result<Option<HeaderValue>, Failure> {
     let token = match std::env::var_os("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
         .filter(|path| !path.is_empty())
     {
-        Some(path) => std::fs::read_to_string(&path).map_err(|error| {
+        Some(path) => storage::whole_file::read_to_string(&path).map_err(|error| {
             Failure::permanent(format!("cannot read {}: {error}", path.display()))
         })?,
         None => std::env::var("AWS_CONTAINER_AUTHORIZATION_TOKEN").unwrap_or_default(),

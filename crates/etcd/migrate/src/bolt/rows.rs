@@ -3,7 +3,8 @@
 //! The traversal makes the same checks as `bbolt check`: keys within a page ascend, and lie between
 //! the page's branch key in its parent and the next branch key. A page can therefore be visited
 //! twice only if a branch's first element points to itself or to an ancestor. The depth limit
-//! detects that case.
+//! detects that case. Rows that overlap could make a small file hold any amount of data, so a bucket
+//! may not have more bytes than the file.
 
 use super::error::{BoltReadError, corrupt};
 use super::page::{BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Kind, u32_at, u64_at};
@@ -42,6 +43,8 @@ pub struct RowReader<'a, S> {
     path: Vec<PageCursor>,
     /// The key of the previous row.
     last: Option<Bytes>,
+    /// The total size of the rows and branch keys so far.
+    read_bytes: u64,
 }
 
 /// A cursor in one page on the path from the root to the current leaf.
@@ -59,7 +62,7 @@ struct PageCursor {
 
 impl<'a, S: ReadAt> RowReader<'a, S> {
     pub(super) fn new(file: &'a BoltFile<S>, bucket: Bucket) -> RowReader<'a, S> {
-        RowReader { file, begin: Some(bucket.root), path: Vec::new(), last: None }
+        RowReader { file, begin: Some(bucket.root), path: Vec::new(), last: None, read_bytes: 0 }
     }
 
     /// Returns the next row, or `None` at the end. The reader must not be used after an error.
@@ -127,6 +130,7 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
         {
             return Err(corrupt(page, "has keys out of order"));
         }
+        self.count(page, key.len() + value.len())?;
         self.last = Some(key.clone());
         let value = if flags & BUCKET_FLAG == 0 {
             Value::Bytes(value)
@@ -151,8 +155,17 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
             return Err(corrupt(level.page.id, "has branch keys out of order"));
         }
         let page = u64_at(&level.elements, element + 8);
+        self.count(level.page.id, key.len())?;
         self.path.last_mut().expect("the path is not empty").last = Some(key.clone());
         self.enter(page, Some(key), upper_bound)
+    }
+
+    fn count(&mut self, page: u64, bytes: usize) -> Result<(), BoltReadError> {
+        self.read_bytes += bytes as u64;
+        if self.read_bytes > self.file.content_bytes() {
+            return Err(corrupt(page, "has rows that overlap"));
+        }
+        Ok(())
     }
 
     fn enter(

@@ -73,3 +73,19 @@ fn errors_describe_the_corruption() {
     assert_eq!(patched_error(5, 49, b"a"), "is corrupt: page 5 has branch keys out of order");
     assert_eq!(patched_error(5, 24, &[5]), "is corrupt: page 5 is part of a cycle");
 }
+
+#[test]
+fn bucket_cannot_be_larger_than_its_file() {
+    // The leaf on page 3 gets 100 rows whose keys and values share the same bytes.
+    const DATA: usize = 1900;
+    let mut file = file();
+    let page = &mut file[3 * PAGE_BYTES..4 * PAGE_BYTES];
+    page[10] = 100;
+    page[DATA] = b'a';
+    for row in 0..100 {
+        let element = 16 + 16 * row;
+        let fields = [0, DATA - element, 1 + row, 2000].map(|field| (field as u32).to_le_bytes());
+        page[element..element + 16].copy_from_slice(fields.as_flattened());
+    }
+    assert_eq!(read_error(&file), "is corrupt: page 3 has rows that overlap");
+}

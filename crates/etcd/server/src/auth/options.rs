@@ -58,7 +58,7 @@ impl TokenKind {
 
         let read = |option: &'static str, path: Option<&str>| {
             let file = path.map(|path| {
-                std::fs::read(path).map_err(|source| TokenOptionError::File {
+                storage::whole_file::read_large(path).map_err(|source| TokenOptionError::File {
                     option,
                     path: path.into(),
                     source,

@@ -11,7 +11,6 @@ use etcd_wire::url::{Address, Url};
 use journal::Event;
 use resolver::{Resolver, local_addresses};
 use std::fmt::Display;
-use std::fs;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::Path;
 use tls::{Acceptor, HandshakeThread, Settings};
@@ -133,7 +132,7 @@ const LOCK: &str = "lock";
 
 /// The name of the member that last ran in a data directory, according to its journal.
 fn last_name(dir: &Path) -> Option<String> {
-    let journal = fs::read(Layout::of(dir).path("journal")).ok()?;
+    let journal = storage::whole_file::read_large(Layout::of(dir).path("journal")).ok()?;
     let records = journal::parse(&String::from_utf8_lossy(&journal));
     // A failed start may have been configured with the wrong name.
     let mut reliable =

@@ -8,14 +8,20 @@ use crate::peer::Transport;
 use crate::shared::handle::ReplicaHandle;
 use etcd_migrate::recover::SUPERSEDED_MARKER as MARKER;
 use etcd_storage::layout::Layout;
-use storage::Disk;
+use std::io::ErrorKind;
+use storage::{Disk, whole_file};
 use tracing::warn;
 
 const MARKER_TEMP: &str = "superseded.tmp";
 
 pub(crate) fn check_marker(config: &Config, disk: &Disk) -> Result<(), StartError> {
-    let Ok(reason) = std::fs::read_to_string(Layout::of(&config.data_dir).path(MARKER)) else {
-        return Ok(());
+    let reason = match whole_file::read_to_string(Layout::of(&config.data_dir).path(MARKER)) {
+        Ok(reason) => reason,
+        // The marker counts by its presence.
+        Err(error) if matches!(error.kind(), ErrorKind::FileTooLarge | ErrorKind::InvalidData) => {
+            "this member was superseded".to_owned()
+        }
+        Err(_) => return Ok(()),
     };
     write_tombstone(config);
     Err(error(disk, &format!("an earlier start found that {}", reason.trim())).into())

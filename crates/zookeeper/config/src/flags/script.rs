@@ -11,6 +11,11 @@ use std::path::Path;
 /// Placeholder for a value that cannot be determined without running the script.
 pub const UNKNOWN: char = '\u{fffd}';
 
+/// Maximum number of characters that the scripts may copy from variables. `A=$A$A` doubles a value.
+const EXPANDED_CHARS_MAX: usize = 4 << 20;
+/// Maximum nesting of `${NAME:-…}`.
+const DEFAULTS_DEPTH_MAX: usize = 32;
+
 /// A character, and the index of its source location.
 type CharWithOrigin = (char, usize);
 
@@ -21,6 +26,8 @@ pub(super) struct ShellVariables<'a> {
     variables: BTreeMap<String, Option<Vec<CharWithOrigin>>>,
     /// Source locations, each with a flag for whether it is conditional.
     locations: Vec<(KeySource, bool)>,
+    /// The number of characters that the scripts have copied from variables.
+    expanded_chars: usize,
     pub(super) warnings: Vec<String>,
 }
 
@@ -38,6 +45,7 @@ impl<'a> ShellVariables<'a> {
             environment,
             variables: BTreeMap::new(),
             locations: Vec::new(),
+            expanded_chars: 0,
             warnings: Vec::new(),
         }
     }
@@ -83,10 +91,10 @@ impl<'a> ShellVariables<'a> {
 
     fn location(&mut self, location: KeySource, conditional: bool) -> usize {
         let location = (location, conditional);
-        self.locations.iter().position(|existing| *existing == location).unwrap_or_else(|| {
+        if self.locations.last() != Some(&location) {
             self.locations.push(location);
-            self.locations.len() - 1
-        })
+        }
+        self.locations.len() - 1
     }
 
     /// Applies the assignments in a script.
@@ -99,6 +107,7 @@ impl<'a> ShellVariables<'a> {
             at: 0,
             line: 1,
             depth: 0,
+            defaults_depth: 0,
             is_conditional: false,
         };
         parser.run()
@@ -114,6 +123,8 @@ struct ShellVariableParser<'r, 'a> {
     line: usize,
     /// Nesting depth of conditionals, loops and functions.
     depth: usize,
+    /// Nesting depth of default values.
+    defaults_depth: usize,
     /// The current command follows `&&` or `||`, or runs in a subshell.
     is_conditional: bool,
 }
@@ -131,7 +142,7 @@ impl ShellVariableParser<'_, '_> {
                     }
                 }
                 '\n' | ';' | '&' | '|' | '(' | ')' => {
-                    self.execute(std::mem::take(&mut command));
+                    self.execute(std::mem::take(&mut command))?;
                     let is_and_or = matches!(ch, '&' | '|') && self.peek(1) == Some(ch);
                     // Pipelines and parentheses run in a subshell.
                     self.is_conditional = is_and_or || matches!(ch, '|' | '(');
@@ -140,8 +151,7 @@ impl ShellVariableParser<'_, '_> {
                 _ => command.push(self.word(false)?),
             }
         }
-        self.execute(command);
-        Ok(())
+        self.execute(command)
     }
 
     fn peek(&self, ahead: usize) -> Option<char> {
@@ -155,7 +165,7 @@ impl ShellVariableParser<'_, '_> {
     }
 
     /// Applies a command's effect on the variables.
-    fn execute(&mut self, command: Vec<Vec<CharWithOrigin>>) {
+    fn execute(&mut self, command: Vec<Vec<CharWithOrigin>>) -> Result<(), ConfigError> {
         let mut words = command
             .into_iter()
             .map(|word| (word.iter().map(|(ch, _)| ch).collect::<String>(), word))
@@ -176,7 +186,7 @@ impl ShellVariableParser<'_, '_> {
                 if self.depth == 0 && !self.is_conditional {
                     words.for_each(|(name, _)| drop(self.script.variables.insert(name, None)));
                 }
-                return;
+                return Ok(());
             }
             Some("." | "source") => {
                 let files: Vec<String> = words.skip(1).map(|(word, _)| word).collect();
@@ -185,21 +195,27 @@ impl ShellVariableParser<'_, '_> {
                     "{location}: variables set by the sourced file {} are ignored",
                     files.join(" ")
                 ));
-                return;
+                return Ok(());
             }
             // An assignment that prefixes a command applies only to that command.
-            _ if !words.clone().all(|(word, _)| assignment(&word).is_some()) => return,
+            _ if !words.clone().all(|(word, _)| assignment(&word).is_some()) => return Ok(()),
             _ => {}
         }
         for (word, chars) in words {
             if let Some((name, appends)) = assignment(&word) {
                 let value = chars[name.len() + if appends { 2 } else { 1 }..].to_vec();
-                self.assign(name, appends, value);
+                self.assign(name, appends, value)?;
             }
         }
+        Ok(())
     }
 
-    fn assign(&mut self, name: &str, appends: bool, mut value: Vec<CharWithOrigin>) {
+    fn assign(
+        &mut self,
+        name: &str,
+        appends: bool,
+        mut value: Vec<CharWithOrigin>,
+    ) -> Result<(), ConfigError> {
         if self.depth > 0 || self.is_conditional {
             // A conditional assignment may not run. Keep the old value unless the new one may set
             // system properties.
@@ -209,13 +225,27 @@ impl ShellVariableParser<'_, '_> {
                 .map(|(ch, _)| ch);
             let new: String = new.collect();
             if !["-D", "@", "-XX:VMOptionsFile="].iter().any(|option| new.contains(option)) {
-                return;
+                return Ok(());
             }
         }
         if appends {
-            value = [self.script.value(name).unwrap_or_default(), value].concat();
+            value = [self.variable(name)?.unwrap_or_default(), value].concat();
         }
         self.script.variables.insert(name.to_owned(), Some(value));
+        Ok(())
+    }
+
+    /// A copy of a variable's value.
+    fn variable(&mut self, name: &str) -> Result<Option<Vec<CharWithOrigin>>, ConfigError> {
+        let value = self.script.value(name);
+        self.script.expanded_chars += value.as_ref().map_or(0, Vec::len);
+        if self.script.expanded_chars > EXPANDED_CHARS_MAX {
+            let message = format!(
+                "the variables expand to more than {EXPANDED_CHARS_MAX} characters; shorten {name}"
+            );
+            return Err(self.error(self.line, message));
+        }
+        Ok(value)
     }
 
     /// Parses a word up to whitespace or a command separator, or all remaining input if `until_eof`
@@ -283,9 +313,13 @@ impl ShellVariableParser<'_, '_> {
     }
 
     fn unmatched(&self, line: usize, quote: char) -> ConfigError {
+        self.error(line, format!("unmatched {quote}"))
+    }
+
+    fn error(&self, line: usize, message: String) -> ConfigError {
         ConfigError::InvalidSetting {
             location: KeySource::Line(self.path.to_owned(), line),
-            message: format!("unmatched {quote}"),
+            message,
         }
     }
 
@@ -320,7 +354,7 @@ impl ShellVariableParser<'_, '_> {
                     name.push(ch);
                     self.skip(1);
                 }
-                word.extend(self.script.value(&name).unwrap_or_default());
+                word.extend(self.variable(&name)?.unwrap_or_default());
             }
             // A positional or special parameter, or a literal `$`.
             (_, next) => {
@@ -353,7 +387,7 @@ impl ShellVariableParser<'_, '_> {
     fn parameter(&mut self, inner: &str, line: usize) -> Result<Vec<CharWithOrigin>, ConfigError> {
         let end = inner.find(|ch| !is_name_char(ch)).unwrap_or(inner.len());
         let (name, rest) = inner.split_at(end);
-        let value = self.script.value(name);
+        let value = self.variable(name)?;
         let (rest, is_set) = match rest.strip_prefix(':') {
             Some(rest) => (rest, value.as_ref().is_some_and(|value| !value.is_empty())),
             None => (rest, value.is_some()),
@@ -370,12 +404,24 @@ impl ShellVariableParser<'_, '_> {
                 return Ok(vec![(UNKNOWN, origin)]);
             }
         };
-        let rest = alternative.chars().collect();
-        let path = self.path;
-        let depth = self.depth;
-        let is_conditional = self.is_conditional;
-        ShellVariableParser { script: self.script, path, rest, at: 0, line, depth, is_conditional }
-            .word(true)
+        if self.defaults_depth == DEFAULTS_DEPTH_MAX {
+            let message = format!(
+                "default values are nested more than {DEFAULTS_DEPTH_MAX} levels deep; split the \
+                 assignment"
+            );
+            return Err(self.error(line, message));
+        }
+        ShellVariableParser {
+            script: self.script,
+            path: self.path,
+            rest: alternative.chars().collect(),
+            at: 0,
+            line,
+            depth: self.depth,
+            defaults_depth: self.defaults_depth + 1,
+            is_conditional: self.is_conditional,
+        }
+        .word(true)
     }
 }
 

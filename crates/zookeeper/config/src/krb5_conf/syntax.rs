@@ -23,12 +23,14 @@ pub(super) fn translate<'a>(files: impl Iterator<Item = &'a Path>) -> Translatio
 impl Translation {
     fn add_file(&mut self, path: &Path) {
         // Reading a pipe would leave nothing for the library.
-        let Some(bytes) = (path.is_file() && self.visited.insert(path.to_owned()))
-            .then(|| cli::text::read(path).ok())
-            .flatten()
-        else {
+        if !path.is_file() {
             return;
-        };
+        }
+        // A file may include itself under any number of names.
+        if !path.canonicalize().is_ok_and(|path| self.visited.insert(path)) {
+            return;
+        }
+        let Ok(bytes) = cli::text::read(path) else { return };
         let text = String::from_utf8_lossy(&bytes).replace("\r\n", "\n");
         self.is_needed |= text.contains('\r')
             || path.metadata().is_ok_and(|file| file.len() != bytes.len() as u64);
@@ -37,8 +39,11 @@ impl Translation {
             let line = raw.trim();
             if let Some(included) = included_files(line) {
                 self.is_needed |= raw != raw.trim_start();
+                let length = self.text.len();
                 included.iter().for_each(|file| self.add_file(file));
-                self.text += section.as_deref().unwrap_or_default();
+                if self.text.len() > length {
+                    self.text += section.as_deref().unwrap_or_default();
+                }
             } else if let Some((name, rest)) =
                 line.strip_prefix('[').and_then(|rest| rest.split_once(']'))
             {

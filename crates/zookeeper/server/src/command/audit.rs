@@ -91,7 +91,8 @@ fn rotation(values: &ConfiguredValues) -> Rotation {
 
 /// Whether the logback.xml beside `zoo_cfg` names the audit logger outside a comment.
 fn has_logback_audit_logger(zoo_cfg: &Path) -> bool {
-    let xml = std::fs::read_to_string(zoo_cfg.with_file_name("logback.xml")).unwrap_or_default();
+    let xml = storage::whole_file::read_to_string(zoo_cfg.with_file_name("logback.xml"))
+        .unwrap_or_default();
     xml.split("-->")
         .filter_map(|part| part.split("<!--").next())
         .any(|part| part.contains("org.apache.zookeeper.audit"))

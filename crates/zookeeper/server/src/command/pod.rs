@@ -229,7 +229,7 @@ pub fn has_data(data_dir: &Path) -> Result<bool, DataDirError> {
 
 fn epoch(data_dir: &Path, name: &str) -> Result<u64, DataDirError> {
     let path = data_dir.join(DATA).join(name);
-    let text = fs::read_to_string(&path)
+    let text = storage::whole_file::read_to_string(&path)
         .map_err(|error| DataDirError::Read { path: path.clone(), error })?;
     text.trim().parse().map_err(|_| DataDirError::NoEpoch(path))
 }

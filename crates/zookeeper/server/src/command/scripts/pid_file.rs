@@ -29,7 +29,7 @@ impl PidFile {
 
     /// Returns `None` if the file is missing or stale.
     pub(super) fn running_server(&self) -> anyhow::Result<Option<Pid>> {
-        let bytes = match fs::read(&self.path) {
+        let bytes = match storage::whole_file::read(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => read.map_err(cannot("read", &self.path))?,
         };
