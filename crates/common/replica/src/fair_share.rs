@@ -54,6 +54,13 @@ impl FairShare {
         FairShare { limit, small: SMALL_SLOTS }
     }
 
+    /// The same resource, of which a connection can always get `small` bytes. Memory that clients
+    /// keep for hours needs less of this exemption, because it adds up over all connections.
+    #[must_use]
+    pub fn with_small_holding(self, small: usize) -> FairShare {
+        FairShare { small, ..self }
+    }
+
     /// The same resource with a higher limit, for requests that take precedence.
     #[must_use]
     pub fn raised_by(self, headroom: usize) -> FairShare {

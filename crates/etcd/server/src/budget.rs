@@ -98,6 +98,11 @@ impl Budget {
         self.0.rule.limit()
     }
 
+    /// The part of the limit that no connection holds.
+    pub(crate) fn unused(&self) -> usize {
+        self.limit().saturating_sub(self.total())
+    }
+
     /// See [`FairShare::room`].
     pub(crate) fn room(&self) -> usize {
         self.0.rule.room(self.total(), self.0.held.load(SeqCst))

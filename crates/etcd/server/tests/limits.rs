@@ -168,11 +168,11 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
             response.frame().await.unwrap().unwrap();
             open.push(response);
             assert!(
-                open.len() <= 512,
+                open.len() <= (6 << 10) / 8,
                 "{transport:?}: the connection has more than half of 12 MiB"
             );
         }
-        assert!(open.len() > 400, "{transport:?}: {}", open.len());
+        assert!(open.len() > 650, "{transport:?}: {}", open.len());
         for (rpc, json) in [(WATCH, &watch[..]), (LOCK, r#"{"name":"bA=="}"#)] {
             assert!(
                 is_rejected(&sender.send_request(transport.request(rpc, json, &[])).await.unwrap()),
@@ -180,6 +180,9 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
             );
             assert_eq!(transport.call(cluster.address(0), rpc, json, &[]).await, Outcome::Served);
         }
+        let put = format!(r#"{{"key":"YQ==","value":"{}"}}"#, zeros(1 << 20));
+        let put = sender.send_request(transport.request(PUT, &put, &[])).await.unwrap();
+        assert!(put.status() == 200 && !put.headers().contains_key("grpc-status"), "{put:?}");
         if transport.is_grpc() {
             let rejected =
                 sender.send_request(transport.request(LOCK, "{}", &CLIENTV3)).await.unwrap();
@@ -200,7 +203,9 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
 
 #[tokio::test]
 async fn a_watcher_waits_for_stream_memory() {
-    let cluster = small_member().await;
+    // Streams get 32 MiB, and one connection half of that.
+    let cluster =
+        Cluster::start(1, |config| config.memory_limit.bytes = Some((256 << 20) / 3)).await;
     let (requests, mut queue) = tokio::sync::mpsc::unbounded_channel();
     let mut client = WatchClient::new(cluster.client(0).channel);
     let mut responses =
@@ -216,7 +221,7 @@ async fn a_watcher_waits_for_stream_memory() {
         let key = vec![7; (bytes - 512) / 2].into();
         RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key, ..Default::default() })
     };
-    for id in 1..15 {
+    for id in 1..16 {
         send(create(id, 1 << 20));
         assert_eq!(next().await, (id, true, false));
     }

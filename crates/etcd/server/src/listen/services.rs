@@ -105,8 +105,8 @@ impl Services {
     }
 
     /// Runs a unary call with its connection's context. The transport holds the reservations for
-    /// the call and for a large message, and records the metrics, because they also cover receiving
-    /// the request.
+    /// the call and for a large message that does not wait indefinitely. It records the metrics,
+    /// because they also cover receiving the request.
     pub(super) async fn unary(
         &self,
         ctx: &Arc<ClientServiceContext>,
@@ -114,7 +114,9 @@ impl Services {
         request: Request<Bytes>,
         observer: &mut CallObserver<'_>,
     ) -> Result<Reply, Status> {
-        let admitted = admit_message(&ctx.budgets, method, request.get_ref(), SMALL_MESSAGE_BYTES);
+        let bytes_max =
+            if method.call_kind().is_indefinite() { usize::MAX } else { SMALL_MESSAGE_BYTES };
+        let admitted = admit_message(&ctx.budgets, method, request.get_ref(), bytes_max);
         observer.begin(request.metadata(), request.get_ref(), admitted.is_ok());
         let _reservation = admitted?;
         let origin = observer.origin();
@@ -141,7 +143,7 @@ impl Services {
         // waits beforehand.
         let responses = &ctx.budgets.responses;
         if !responses.admits_with_headroom(1, responses.limit() / 2)
-            && method.call_kind() != CallKind::Session
+            && method.call_kind() != CallKind::Login
         {
             drop(responses.reserve(1).await);
         }
@@ -300,9 +302,9 @@ fn admit_message(
     }
     let items =
         method.descriptor.map_or(0, |descriptor| count_list_items(descriptor.input, message));
-    budgets
-        .decoded(items.saturating_mul(ITEM_BYTES).saturating_add(message.len().min(bytes_max)))
-        .map(Some)
+    let bytes = items.saturating_mul(ITEM_BYTES).saturating_add(message.len().min(bytes_max));
+    let is_kept = method.call_kind().is_indefinite() && !method.name.is_stream();
+    budgets.decoded(bytes, is_kept).map(Some)
 }
 
 /// The error for a request that ends without a message.

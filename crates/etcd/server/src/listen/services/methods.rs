@@ -202,9 +202,12 @@ impl Method {
 
     pub(crate) fn call_kind(&self) -> CallKind {
         match self.name.grpc_method {
-            "Authenticate" | "LeaseKeepAlive" => CallKind::Session,
-            _ if self.is_long_lived() => CallKind::LongLived,
-            _ => CallKind::Short,
+            "Authenticate" => CallKind::Login,
+            "LeaseKeepAlive" => CallKind::KeepAlive,
+            "Lock" | "Campaign" | "Observe" => CallKind::Wait,
+            "RangeStream" | "Snapshot" => CallKind::Download,
+            _ if self.is_unary() => CallKind::Short,
+            _ => CallKind::Stream,
         }
     }
 

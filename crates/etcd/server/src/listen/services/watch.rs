@@ -104,7 +104,7 @@ impl WatchService {
             ));
         }
 
-        let reservation = ctx.budgets.calls.charge(0);
+        let reservation = ctx.budgets.streams.charge(0);
         let (id, responses) = ctx.open_watch().await?;
         let client =
             *request.extensions().get().expect("the dispatcher attaches the client's address");

@@ -101,7 +101,7 @@ async fn call(
         types.input,
         method.message_bytes_max.saturating_mul(3) / 2,
     );
-    let ((first, reservation), rest) = if types.is_client_streaming {
+    let ((first, mut reservation), rest) = if types.is_client_streaming {
         reader.stream(method.is_subscription()).await?
     } else {
         let declared_bytes =
@@ -112,6 +112,10 @@ async fn call(
     let slot =
         services.gateway_calls.clone().acquire_owned().await.expect("semaphore is never closed");
     if method.is_unary() {
+        if method.call_kind().is_indefinite() {
+            // The dispatcher counts the message with the streams.
+            drop(reservation.take());
+        }
         let mut call =
             CallMetricsGuard::begin(&*method.metrics, services.ctx.config.extensive_metrics);
         let response = call_unary(

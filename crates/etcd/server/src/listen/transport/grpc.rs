@@ -177,12 +177,17 @@ impl GrpcCall<'_> {
         } else {
             length
         };
-        let (message, _reservation) = if bytes_max > SMALL_MESSAGE_BYTES {
+        let (message, mut reservation) = if bytes_max > SMALL_MESSAGE_BYTES {
             Box::pin(self.read_large_message(body, PREFIX_BYTES + length, bytes_max, is_compressed))
                 .await?
         } else {
             (self.read_small_message(body, PREFIX_BYTES + length, is_compressed).await?, None)
         };
+        if reservation.is_some() && self.method.call_kind().is_indefinite() {
+            // The dispatcher counts the message with the streams. Other uploads must not wait for
+            // it.
+            drop(reservation.take());
+        }
         self.services.unary(self.ctx, self.method, self.request(head, message), observer).await
     }
 

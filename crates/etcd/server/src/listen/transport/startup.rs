@@ -23,8 +23,7 @@ pub(super) async fn admit(
         return Ok(());
     }
     let is_watch = path == "/etcdserverpb.Watch/Watch" || path.ends_with("/watch");
-    let _permit =
-        budgets.open_call(if is_watch { CallKind::LongLived } else { CallKind::Short })?;
+    let _permit = budgets.open_call(if is_watch { CallKind::Stream } else { CallKind::Short })?;
     if path == "/etcdserverpb.Maintenance/Status" || path.ends_with("/maintenance/status") {
         let _ = timeout(STATUS_WAIT, ctx.status.serving()).await;
         if ctx.config.anonymous_cluster_info || has_auth_state(services).await {
