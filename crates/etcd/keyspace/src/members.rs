@@ -1,6 +1,7 @@
 //! The cluster's members, as recorded in the log.
 
 use crate::{KeyspaceError, MemberChange, MembersResult};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Configuration, NodeId, SmallMap, SmallSet};
@@ -159,6 +160,8 @@ impl Members {
 
     /// Whether a member other than `except` has one of these peer URLs.
     fn has_peer_url(&self, urls: &[String], except: u64) -> bool {
+        // A Go member accepts any number of URLs.
+        let urls: BTreeSet<&String> = urls.iter().collect();
         self.current().any(|member| {
             member.id != except && member.peer_urls.iter().any(|url| urls.contains(url))
         })

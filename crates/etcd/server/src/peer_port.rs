@@ -350,7 +350,7 @@ async fn post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
         return reject(rejection);
     }
     let (head, body) = request.into_parts();
-    match body::read_all(body, &ctx.body_budget).await {
+    match body::read_all(body, body::MESSAGE_BYTES_MAX, &ctx.body_budget).await {
         None => reject(Rejection::Unreadable),
         Some(body) => {
             deliver_posted(&body, &head.headers, ctx).await.map_or_else(reject, |()| accepted())
@@ -415,7 +415,7 @@ async fn snapshot_post(request: Request<Incoming>, ctx: &PeerPortState) -> PeerR
     if let Err(rejection) = ctx.transport.shared.identity.check(request.headers()) {
         return reject(rejection);
     }
-    match snapshot::receive(request, &ctx.transport, &ctx.snapshots).await {
+    match snapshot::receive(request, &ctx.transport, &ctx.snapshots, &ctx.body_budget).await {
         Ok(()) => accepted(),
         Err(rejection) => {
             warn!(%rejection, "rejected a snapshot from a peer");
@@ -449,7 +449,7 @@ async fn send_snapshot(headers: &HeaderMap, ctx: &PeerPortState) -> PeerResponse
 /// Handles a lease query forwarded by a follower.
 async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
     let (head, body) = request.into_parts();
-    let Some(body) = body::read_all(body, &ctx.body_budget).await else {
+    let Some(body) = body::read_all(body, body::QUERY_BYTES_MAX, &ctx.body_budget).await else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };
     let (reply, content_type) = match head.uri.path() {
@@ -560,7 +560,9 @@ async fn promote(id: &str, ctx: &PeerPortState) -> PeerResponse {
 
 /// Returns the local KV hash, for the corruption check.
 async fn hash_kv(request: Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
-    let Some(body) = body::read_all(request.into_body(), &ctx.body_budget).await else {
+    let Some(body) =
+        body::read_all(request.into_body(), body::QUERY_BYTES_MAX, &ctx.body_budget).await
+    else {
         return text(StatusCode::BAD_REQUEST, "error reading body\n".to_owned());
     };
     let Some(revision) = hash::requested_revision(&body) else {

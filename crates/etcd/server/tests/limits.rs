@@ -268,3 +268,21 @@ async fn http2_headers_may_have_exactly_16_mib() {
         }
     }
 }
+
+#[tokio::test]
+async fn peer_urls_are_limited() {
+    const ADD: (&str, &str) = ("etcdserverpb.Cluster/MemberAdd", "v3/cluster/member/add");
+    const UPDATE: (&str, &str) = ("etcdserverpb.Cluster/MemberUpdate", "v3/cluster/member/update");
+    let cluster = Cluster::start(1, |_| {}).await;
+    // Each URL has 18 bytes. The member of the update does not exist.
+    let urls = |count| vec![r#""http://127.0.0.1:1""#; count].join(",");
+    for (rpc, count, code) in [
+        (UPDATE, 455, Code::NotFound),
+        (UPDATE, 456, Code::InvalidArgument),
+        (ADD, 456, Code::InvalidArgument),
+    ] {
+        let json = format!(r#"{{"peerURLs":[{}]}}"#, urls(count));
+        let outcome = Transport::Grpc.call(cluster.address(0), rpc, &json, &[]).await;
+        assert_eq!(outcome, Outcome::Failed(code), "{rpc:?} {count}");
+    }
+}

@@ -119,3 +119,13 @@ async fn peer_port_serves_members_and_version() {
     assert!(get("/version").await.1.starts_with(r#"{"etcdserver":"3.6.18","etcdcluster":""#));
     assert!(get("/raft/probing").await.1.starts_with(r#"{"OK":true,"Now":"20"#));
 }
+
+#[tokio::test]
+async fn lease_queries_are_limited() {
+    let cluster = Cluster::start(1, |_| {}).await;
+    static ZEROS: [u8; (64 << 10) + 1] = [0; _];
+    for (body, error) in [(&ZEROS[1..], "unmarshalling request"), (&ZEROS, "reading body")] {
+        let request = PeerRequest { method: Method::POST, path: "/leases", headers: &[], body };
+        assert_eq!(send(&cluster, request).await, (400, format!("error {error}\n")));
+    }
+}

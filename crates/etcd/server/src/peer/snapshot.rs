@@ -9,6 +9,7 @@
 
 use super::http::{self, HttpError, describe_response, read_response};
 use super::{Peer, Transport};
+use crate::budget::{Budget, Reservation};
 use crate::disk::SnapshotTransfers;
 use crate::disk::snapshot::{
     IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat,
@@ -37,8 +38,6 @@ const MAGIC: &[u8; 8] = b"QUORSNAP";
 /// Maximum size of the message that precedes a snapshot, as in etcd 3.6.14. From a Go member, it
 /// contains the whole v2 store.
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
-/// Maximum preallocation based on an untrusted length.
-const PREALLOCATE_BYTES_MAX: usize = 64 << 10;
 /// Timeout for a transfer that makes no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The stall timeout while a newer leader is waiting to send its snapshot.
@@ -227,6 +226,7 @@ pub(crate) async fn receive(
     request: Request<Incoming>,
     transport: &Transport,
     receiver: &SnapshotTransfers,
+    budget: &Budget,
 ) -> Result<(), SnapshotRejection> {
     let stall_timeout = transport.shared.client.scaled(STALL_TIMEOUT);
     let mut body = BodyReader {
@@ -235,7 +235,7 @@ pub(crate) async fn receive(
         unread: BytesMut::new(),
         outdated: watch::channel(false).1,
     };
-    let message = body.message().await?;
+    let (message, _reservation) = body.message(budget).await?;
     let malformed = |error: etcd_wire::Malformed| SnapshotRejection::Malformed(error.to_string());
     let ReceivedMessage::Message(envelope) =
         message::decode(NodeId(0), &message).map_err(malformed)?
@@ -304,14 +304,30 @@ struct BodyReader {
 }
 
 impl BodyReader {
-    async fn message(&mut self) -> Result<Bytes, SnapshotRejection> {
+    /// Reads the Raft message that precedes the data. Any number of callers may send one at once.
+    async fn message(
+        &mut self,
+        budget: &Budget,
+    ) -> Result<(Bytes, Reservation), SnapshotRejection> {
         let length = self.read_exact(8).await?.get_u64();
         if length > MESSAGE_BYTES_MAX {
             return Err(SnapshotRejection::Malformed(format!(
                 "{length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}"
             )));
         }
-        self.read_exact(usize::try_from(length).unwrap_or(usize::MAX)).await
+        let length = length as usize;
+
+        let mut reservation = budget.charge(0);
+        let mut message = BytesMut::new();
+        while message.len() < length {
+            let chunk = self.read_up_to(length - message.len()).await?;
+            let chunk = chunk.ok_or(SnapshotRejection::Truncated)?;
+            if !reservation.try_resize(message.len() + chunk.len(), 0) {
+                return Err(SnapshotRejection::Rejected);
+            }
+            message.extend_from_slice(&chunk);
+        }
+        Ok((message.freeze(), reservation))
     }
 
     /// Forwards the rest of a snapshot in Quorate's format and verifies its checksum.
@@ -381,7 +397,7 @@ impl BodyReader {
     }
 
     async fn read_exact(&mut self, count: usize) -> Result<Bytes, SnapshotRejection> {
-        let mut buffer = BytesMut::with_capacity(count.min(PREALLOCATE_BYTES_MAX));
+        let mut buffer = BytesMut::with_capacity(count);
         while buffer.len() < count {
             let chunk =
                 self.read_up_to(count - buffer.len()).await?.ok_or(SnapshotRejection::Truncated)?;

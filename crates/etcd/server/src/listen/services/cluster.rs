@@ -13,6 +13,10 @@ use keyspace::{KeyspaceResponse, MembersResult, PermissionQuery, Query};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
+/// Maximum total size of a member's peer URLs. Every member stores them and dials each one, and
+/// they are sent in the headers of peer requests.
+const PEER_URLS_BYTES_MAX: usize = 8 << 10;
+
 /// The Cluster service.
 #[derive(Clone)]
 pub(super) struct ClusterService(pub(super) Arc<ClientServiceContext>);
@@ -52,6 +56,7 @@ impl Cluster for ClusterService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let pb::MemberAddRequest { peer_ur_ls, is_learner } = request.into_inner();
+        check_peer_urls(&peer_ur_ls)?;
         let (id, response) = ctx
             .membership
             .add(&peer_ur_ls, is_learner, ctx.origin())
@@ -88,6 +93,7 @@ impl Cluster for ClusterService {
         ctx.admit(request.metadata(), VoterRequirement::Voter)?;
         ctx.require(PermissionQuery::Root).await?;
         let pb::MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
+        check_peer_urls(&peer_ur_ls)?;
         let response = ctx
             .membership
             .update(id, &peer_ur_ls, ctx.origin())
@@ -116,6 +122,17 @@ impl Cluster for ClusterService {
             members: members_to_proto(response),
         }))
     }
+}
+
+fn check_peer_urls(urls: &[String]) -> Result<(), Status> {
+    let bytes: usize = urls.iter().map(String::len).sum();
+    if bytes > PEER_URLS_BYTES_MAX {
+        return Err(Status::invalid_argument(format!(
+            "quorate: the peer URLs have {bytes} bytes, over the limit of {PEER_URLS_BYTES_MAX}; \
+             list fewer URLs"
+        )));
+    }
+    Ok(())
 }
 
 fn members_to_proto(response: MembersResult) -> Vec<pb::Member> {

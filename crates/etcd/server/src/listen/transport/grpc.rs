@@ -204,6 +204,7 @@ impl GrpcCall<'_> {
 
         let reader = MessageReader {
             buffer: RequestBuffer::new(Body::new(body), &self.ctx.budgets),
+            budgets: self.ctx.budgets.clone(),
             limit: self.method.message_bytes_max,
             is_gzip: is_gzip(head.field(ENCODING))?,
             received: self.method.metrics.counters.received.clone(),
@@ -246,7 +247,7 @@ impl GrpcCall<'_> {
             }
             message = buffer.freeze();
         }
-        self.unwrap_message(&message, bytes, is_compressed)
+        self.unwrap_message(message, bytes, is_compressed).await
     }
 
     /// Like [`Self::read_small_message`], when there is memory for `bytes_max`.
@@ -263,7 +264,7 @@ impl GrpcCall<'_> {
             let chunk = upload.receive(buffer.len(), bytes_max, self.next_chunk(body)).await?;
             append(&mut buffer, &chunk.ok_or_else(truncated)?, bytes);
         }
-        let message = self.unwrap_message(&buffer.into(), bytes, is_compressed)?;
+        let message = self.unwrap_message(buffer.into(), bytes, is_compressed).await?;
         let reservation = upload.finish(message.len());
         Ok((message, Some(reservation)))
     }
@@ -281,16 +282,17 @@ impl GrpcCall<'_> {
     }
 
     /// The content of the first `bytes` of `message`.
-    fn unwrap_message(
+    async fn unwrap_message(
         &self,
-        message: &Bytes,
+        message: Bytes,
         bytes: usize,
         is_compressed: bool,
     ) -> Result<Bytes, Status> {
         self.method.metrics.counters.received.inc();
         let content = &message[PREFIX_BYTES..bytes];
         if is_compressed {
-            return decompress(content, self.method.message_bytes_max);
+            return Box::pin(decompress(content, self.method.message_bytes_max, &self.ctx.budgets))
+                .await;
         }
         // A slice would keep trailing bytes alive, and those are not counted.
         Ok(if message.len() > bytes {

@@ -21,11 +21,15 @@ use journal::Journal;
 use keyspace::{KeyspaceResponse, Query};
 use runtime::page::LinkState;
 use serde::Serialize;
+use std::sync::Arc;
+use storage::Disk;
 use tonic::body::Body;
 
 /// The not-ready reason while the member waits for its peers at startup.
 const WAITING: &str =
     "member is starting and waiting for peers: a majority of the cluster must be running";
+/// Approximate size of a full journal, which has two files.
+const JOURNAL_BYTES: usize = 1 << 20;
 const LIVEZ: &str = "livez";
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const JSON: &str = "application/json";
@@ -120,14 +124,7 @@ pub(super) async fn response(
         "/quorate/facts" => {
             text(StatusCode::OK, JSON, json::to_string(&*ctx.diagnosis.cluster_facts().await))
         }
-        "/quorate/journal" => {
-            match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail)
-                .await
-            {
-                Ok(lines) => text(StatusCode::OK, TEXT, lines),
-                Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
-            }
-        }
+        "/quorate/journal" => journal(ctx).await,
         "/health" => {
             let health = check_health(
                 ctx,
@@ -223,6 +220,22 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
         None => {
             text(StatusCode::SERVICE_UNAVAILABLE, TEXT, "etcdserver: server stopped\n".to_owned())
         }
+    }
+}
+
+/// Reads the journal once its size fits the connection's share of the response memory.
+async fn journal(ctx: &ClientServiceContext) -> Response<Body> {
+    let reading = ctx.budgets.responses.reserve(JOURNAL_BYTES).await;
+    // The read keeps the reservation even if the client leaves, so that reads cannot pile up.
+    let reading = Arc::new(reading);
+    let held = reading.clone();
+    let tail = move |disk: &Disk, count| {
+        let _held = held;
+        Journal::tail(disk, count)
+    };
+    match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), tail).await {
+        Ok(lines) => text(StatusCode::OK, TEXT, ctx.budgets.text(lines)),
+        Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
     }
 }
 
@@ -347,8 +360,12 @@ fn health_response(response: health::HealthHttpResponse) -> Response<Body> {
     text(StatusCode::from_u16(response.status).expect("valid status code"), TEXT, response.body)
 }
 
-pub(super) fn text(status: StatusCode, content_type: &'static str, body: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(body))));
+pub(super) fn text(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response<Body> {
+    let mut response = Response::new(Body::new(Full::new(body.into())));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     if content_type == TEXT {

@@ -236,7 +236,7 @@ impl PerConnectionRouter {
                     if request.version() == Version::HTTP_2 && !is_grpc(&request) {
                         while let Some(Ok(_)) = body.frame().await {}
                     }
-                    http::response(&request, &services.ctx, true).await
+                    http::response(&request, self.connection_context(services), true).await
                 }
             };
 
