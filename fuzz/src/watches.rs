@@ -1,14 +1,15 @@
 //! Watch requests in any order must preserve the dispatcher's invariants, and fragments must
 //! reassemble to the original response.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use consensus::{Instant, Position, StateMachine};
 use etcd_wire::kv::ResponseHeaderWithoutRevision;
 use etcd_wire::pb::etcdserverpb::{self as pb, watch_request::RequestUnion};
-use etcd_wire::watch::{fragments, watch_request, watch_response};
+use etcd_wire::pb::mvccpb;
+use etcd_wire::watch::{ResponseEncoder, watch_request};
 use keyspace::{
     Command, CompactRequest, DeleteRangeRequest, Keyspace, MemoryValues, PutRequest, StreamId,
-    WatchDispatcher, WatchServerSettings,
+    WatchDispatcher, WatchResponse, WatchServerSettings,
 };
 use prost::Message;
 use std::sync::LazyLock;
@@ -38,15 +39,26 @@ fn commands() -> Vec<Command> {
 
 static COMMANDS: LazyLock<Vec<Command>> = LazyLock::new(commands);
 
-fn check(response: pb::WatchResponse, limit: usize) {
+/// Encodes a response in pieces of `limit`, and returns the events of its fragments.
+fn reassemble(response: &WatchResponse, limit: usize) -> Vec<mvccpb::Event> {
+    let Some(mut encoder) = ResponseEncoder::new(HEADER, response, limit) else {
+        return Vec::new();
+    };
+    let mut bytes = Vec::new();
+    let mut bytes_max = limit;
+    while !encoder.write(&mut bytes, bytes_max) {
+        bytes_max += limit + 1;
+    }
+
     let mut events = Vec::new();
-    let mut more = true;
-    for fragment in fragments(response.clone(), limit) {
-        assert!(more && fragment.watch_id == response.watch_id);
-        more = fragment.fragment;
+    let mut rest = Bytes::from(bytes);
+    while rest.try_get_u8().is_ok() {
+        let length = rest.get_u32() as usize;
+        let fragment = pb::WatchResponse::decode(rest.split_to(length)).expect("valid message");
+        assert!(fragment.fragment != rest.is_empty() && fragment.watch_id == response.watch_id);
         events.extend(fragment.events);
     }
-    assert!(!more && events == response.events);
+    events
 }
 
 pub(crate) fn run(data: &[u8]) {
@@ -88,10 +100,10 @@ pub(crate) fn run(data: &[u8]) {
         let mut consumed = 0;
         for (_, response) in watches.responses() {
             consumed += response.weight();
-            let mut bytes = BytesMut::new();
-            let response = watch_response(HEADER, &response);
-            response.encode(&mut bytes).expect("buffer grows as needed");
-            check(response, usize::from(*length));
+            assert_eq!(
+                reassemble(&response, usize::from(*length)),
+                reassemble(&response, usize::MAX)
+            );
         }
         watches.release(STREAM, consumed);
     }

@@ -110,8 +110,8 @@ pub use values::{
     ValueStore,
 };
 pub use watch::{
-    CreateWatchRequest, Page, PageRequest, StreamId, WatchDispatcher, WatchEvent, WatchPayload,
-    WatchRejection, WatchResponse, WatchServerSettings,
+    CreateWatchRequest, EventList, LargeRevision, Page, PageRequest, StreamId, WatchDispatcher,
+    WatchEvent, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings,
 };
 
 use crate::alarms::Alarms;

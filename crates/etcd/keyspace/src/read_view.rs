@@ -117,7 +117,7 @@ impl<V: ReadValues> ReadView<V> {
         self.authorize(query)
     }
 
-    fn view(&self) -> BorrowedKeyspaceView<'_, V> {
+    pub(crate) fn view(&self) -> BorrowedKeyspaceView<'_, V> {
         self.view_of(&self.values)
     }
 

@@ -1,7 +1,7 @@
 //! The value store: every change, by revision.
 
 use crate::shared_map::{Counted, SharedMap};
-use crate::{KeyValue, Page, PageRequest, Revision};
+use crate::{KeyValue, Revision};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -89,11 +89,10 @@ pub trait ValueStore: ReadValues {
     /// Removes an existing change.
     fn remove(&mut self, at: Revision);
 
-    /// Returns a page of history for watchers if it is in memory. On `None`, a background reader
-    /// must serve the same [`PageRequest`] from disk. Changes made since the driver last polled are
-    /// always in memory.
-    fn page(&self, request: PageRequest) -> Option<Page> {
-        Some(Page::scan(self, request))
+    /// Whether all changes from revision `from` on can be read without I/O. Changes made since the
+    /// driver last polled always can.
+    fn is_in_memory(&self, _from: i64) -> bool {
+        true
     }
 
     /// Estimated size of all changes in bytes.

@@ -12,12 +12,15 @@
 //!      └──── replay ───────▶ unsynced: only a cursor ◀──────────────────┘
 //! ```
 //!
-//! - *Synced* watchers are indexed by key. After each loop iteration, [`WatchDispatcher::advance`]
-//!   delivers new changes to the matching ones ([`deliver`]).
+//! - Watchers with the same keys and options form a *group*. An event is built once, and listed
+//!   once per group ([`collect`], [`deliver`]).
+//! - The groups of *synced* watchers are indexed by key. After each loop iteration,
+//!   [`WatchDispatcher::advance`] delivers new changes to the matching ones.
 //! - *Unsynced* watchers started in the past or filled their stream, and cost only a cursor. When a
-//!   stream has capacity, [`WatchDispatcher::replay`] reads the history in pages, one stream at a
-//!   time. A page serves every watcher whose cursor falls within it. A watcher that reaches the
+//!   stream has capacity, [`WatchDispatcher::replay`] reads the history in pages: through the index
+//!   for a narrow range, and in a shared scan for wide ones ([`walk`]). A watcher that reaches the
 //!   head becomes synced.
+//! - A revision that is too large for memory is read by its streams, in chunks ([`large`]).
 //! - A watcher whose cursor is below the compaction revision is canceled, and its client is
 //!   notified. So is one that starts in a gap ([`crate::gaps`]).
 //!
@@ -31,29 +34,36 @@
 //! snapshot replaces the state.
 
 mod advance;
+mod collect;
 mod deliver;
 mod interval;
+mod large;
 mod page;
 mod progress;
 mod replay;
 mod response;
+mod selector;
 mod stream;
-mod target;
+mod walk;
 mod watcher;
 
+pub use large::LargeRevision;
 pub use page::{Page, PageRequest};
-pub use response::{CreateWatchRequest, WatchEvent, WatchPayload, WatchRejection, WatchResponse};
+pub use response::{
+    CreateWatchRequest, EventList, WatchEvent, WatchPayload, WatchRejection, WatchResponse,
+};
 pub use stream::StreamId;
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 use consensus::{Instant, Rng};
 use core::time::Duration;
-use response::INVALID_WATCH_ID;
+use response::{EventMemory, INVALID_WATCH_ID};
+use selector::{Selector, WatchIndex};
 use stream::Stream;
-use target::{WatchIndex, WatchTarget};
-use watcher::{SyncState, Watcher, WatcherSlots};
+use watcher::{Group, Slab, SyncState, Watcher};
 
 /// Watch settings.
 #[derive(Clone, Debug)]
@@ -69,6 +79,9 @@ pub struct WatchServerSettings {
     pub buffer_bytes_total: usize,
     /// Approximate bytes of history read at a time for unsynced watchers.
     pub page_bytes: usize,
+    /// Approximate maximum memory of one revision's events. A revision with more is sent as a
+    /// [`LargeRevision`]. The maximum falls as unsent events approach `buffer_bytes_total`.
+    pub revision_bytes_max: usize,
 }
 
 impl Default for WatchServerSettings {
@@ -79,64 +92,72 @@ impl Default for WatchServerSettings {
             buffer_bytes_min: 64 << 10,
             buffer_bytes_total: 256 << 20,
             page_bytes: 256 << 10,
+            revision_bytes_max: 32 << 20,
         }
     }
 }
 
 /// All watchers of one member.
 ///
-/// Invariants: a synced watcher is in `synced` and has received everything up to `head`; an
-/// unsynced watcher's cursor is at most `head`; a stream with capacity and unsynced watchers is in
-/// `replay_queue`.
+/// Invariants: a synced watcher has received everything up to `head`; an unsynced watcher's cursor
+/// is at most `head`; a stream with capacity and unsynced watchers is in `replay_queue`.
 #[derive(Debug)]
 pub struct WatchDispatcher {
-    options: WatchServerSettings,
+    settings: WatchServerSettings,
     rng: Rng,
     /// The latest revision processed.
     head: i64,
     streams: BTreeMap<StreamId, Stream>,
-    watchers: WatcherSlots,
-    synced: WatchIndex,
-    /// The replaying watchers, indexed by key and by cursor.
-    replaying: WatchIndex,
-    cursors: BTreeSet<(i64, u32)>,
+    event_memory: EventMemory,
+    watchers: Slab<Watcher>,
+    /// The number of synced watchers.
+    synced: usize,
+    groups: Slab<Group>,
+    group_slots: BTreeMap<Arc<Selector>, u32>,
+    /// The groups with synced watchers, by key.
+    index: WatchIndex,
+    /// The wide groups with replaying watchers.
+    wide_groups: BTreeSet<u32>,
     /// Round-robin queue of the streams waiting for a page.
     replay_queue: VecDeque<StreamId>,
-    /// The page that another thread is reading.
-    pending_page: Option<PageRequest>,
+    /// Whether another thread is reading a page.
+    is_reading_page: bool,
+    /// The number of the batch that is being delivered.
+    batch: u64,
     /// The next progress notification time of each stream that requested them.
     progress_timers: BTreeSet<(Instant, StreamId)>,
-    /// The watchers with pending events.
-    dirty: Vec<u32>,
     outbox: Vec<(StreamId, WatchResponse)>,
 }
 
 impl WatchDispatcher {
     /// Creates an empty dispatcher for a keyspace at revision `head`. `seed` drives the jitter of
     /// progress notifications.
-    pub fn new(head: i64, options: WatchServerSettings, seed: u64) -> WatchDispatcher {
+    pub fn new(head: i64, settings: WatchServerSettings, seed: u64) -> WatchDispatcher {
         WatchDispatcher {
-            options,
+            settings,
             rng: Rng::new(seed),
             head,
             streams: BTreeMap::new(),
-            watchers: WatcherSlots::default(),
-            synced: WatchIndex::default(),
-            replaying: WatchIndex::default(),
-            cursors: BTreeSet::new(),
+            event_memory: EventMemory::default(),
+            watchers: Slab::new(),
+            synced: 0,
+            groups: Slab::new(),
+            group_slots: BTreeMap::new(),
+            index: WatchIndex::default(),
+            wide_groups: BTreeSet::new(),
             replay_queue: VecDeque::new(),
-            pending_page: None,
+            is_reading_page: false,
+            batch: 0,
             progress_timers: BTreeSet::new(),
-            dirty: Vec::new(),
             outbox: Vec::new(),
         }
     }
 
     /// Opens a stream. Ids must not be reused.
     pub fn open(&mut self, now: Instant, id: StreamId) {
-        let jitter_max = self.options.progress_interval / 10;
+        let jitter_max = self.settings.progress_interval / 10;
         let interval =
-            self.options.progress_interval + self.rng.between(Duration::ZERO, jitter_max);
+            self.settings.progress_interval + self.rng.between(Duration::ZERO, jitter_max);
         let previous = self.streams.insert(id, Stream::new(now, interval));
         assert!(previous.is_none(), "{id:?} is already open");
     }
@@ -164,13 +185,13 @@ impl WatchDispatcher {
 
     /// Creates a watcher or queues a rejection. Like the methods below, it ignores closed streams.
     pub fn create(&mut self, now: Instant, stream: StreamId, request: CreateWatchRequest) {
-        let head = self.head;
         if request.start_revision < 0 {
             return self.reject(stream, WatchRejection::NegativeStart);
         }
-        let Some(target) = WatchTarget::new(&request.key, &request.range_end) else {
+        let Some(selector) = Selector::new(&request) else {
             return self.reject(stream, WatchRejection::EmptyRange);
         };
+
         let Some(Stream { watchers, next_id, .. }) = self.streams.get_mut(&stream) else { return };
         let mut id = request.watch_id;
         if id == 0 {
@@ -182,19 +203,33 @@ impl WatchDispatcher {
         } else if watchers.contains_key(&id) {
             return self.reject(stream, WatchRejection::DuplicateId);
         }
-        let cursor = if request.start_revision == 0 { head + 1 } else { request.start_revision };
-        let state = if cursor > head { SyncState::Synced } else { SyncState::Waiting };
-        let progress_notify = request.progress_notify;
-        let slot = self.watchers.insert(Watcher::new(stream, id, target, &request, cursor, state));
-        self.streams.get_mut(&stream).expect("looked up above").watchers.insert(id, slot);
-        self.send(
+
+        let group = *(self.group_slots.entry(Arc::new(selector)))
+            .or_insert_with_key(|selector| self.groups.insert(Group::new(selector.clone())));
+        self.groups[group].watchers += 1;
+
+        let CreateWatchRequest { start_revision, fragment, progress_notify, .. } = request;
+        let cursor = if start_revision == 0 { self.head + 1 } else { start_revision };
+        let slot = self.watchers.insert(Watcher {
             stream,
-            WatchResponse { watch_id: id, revision: head, payload: WatchPayload::Created },
-        );
+            id,
+            group,
+            fragment,
+            progress_notify,
+            idle: true,
+            start_revision,
+            cursor,
+            state: if cursor > self.head { SyncState::Synced } else { SyncState::Waiting },
+        });
+        self.stream_mut(stream).watchers.insert(id, slot);
         self.register(slot);
         if progress_notify {
             self.subscribe_progress(now, stream);
         }
+
+        let payload = WatchPayload::Created;
+        self.send(stream, WatchResponse { watch_id: id, revision: self.head, payload });
+        self.schedule_replay(stream);
     }
 
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
@@ -230,7 +265,7 @@ impl WatchDispatcher {
     /// The latest time to call [`WatchDispatcher::advance`] and [`WatchDispatcher::replay`].
     /// `Instant::ZERO` means immediately.
     pub fn deadline(&self) -> Instant {
-        if self.pending_page.is_none() && !self.replay_queue.is_empty() {
+        if !self.is_reading_page && !self.replay_queue.is_empty() {
             return Instant::ZERO;
         }
         self.progress_timers.first().map_or(Instant::NEVER, |&(at, _)| at)
@@ -248,7 +283,7 @@ impl WatchDispatcher {
 
     /// The number of unsynced watchers.
     pub fn unsynced(&self) -> usize {
-        self.watchers.len() - self.synced.len()
+        self.watchers.len() - self.synced
     }
 
     /// Queues a response.
@@ -264,99 +299,102 @@ impl WatchDispatcher {
     /// Each stream's share of the total buffer capacity, in bytes.
     fn stream_capacity(&self) -> usize {
         let WatchServerSettings { buffer_bytes_min, buffer_bytes_max, buffer_bytes_total, .. } =
-            self.options;
+            self.settings;
         (buffer_bytes_total / self.streams.len().max(1))
             .clamp(buffer_bytes_min, buffer_bytes_max.max(buffer_bytes_min))
     }
 
-    /// Whether a stream's buffer is full. It can overshoot by one response.
+    /// Whether a stream's buffer is full. It can overshoot by one batch ([`deliver`]).
     fn is_full(&self, stream: StreamId) -> bool {
         self.streams.get(&stream).is_none_or(|stream| stream.buffered >= self.stream_capacity())
     }
 
+    fn stream_mut(&mut self, id: StreamId) -> &mut Stream {
+        self.streams.get_mut(&id).expect("stream outlives its watchers")
+    }
+
+    /// Like [`Self::set_state`], and also resumes the replay of the watcher's stream.
+    fn transition(&mut self, slot: u32, state: SyncState, cursor: i64) {
+        self.set_state(slot, state, cursor);
+        self.schedule_replay(self.watchers[slot].stream);
+    }
+
+    fn set_state(&mut self, slot: u32, state: SyncState, cursor: i64) {
+        self.unregister(slot);
+        self.watchers[slot].state = state;
+        self.watchers[slot].cursor = cursor;
+        self.register(slot);
+    }
+
     /// Adds a watcher to the indexes for its sync state.
     fn register(&mut self, slot: u32) {
-        let watcher = &self.watchers[slot];
-        let (stream, cursor) = (watcher.stream, watcher.cursor);
-        match watcher.state {
-            SyncState::Synced => self.synced.insert(&watcher.target, slot),
+        let Watcher { stream, group, cursor, state, .. } = self.watchers[slot];
+        match state {
+            SyncState::Synced => {
+                if self.groups[group].synced.is_empty() {
+                    self.index.insert(&self.groups[group].selector, group);
+                }
+                self.groups[group].synced.insert(slot);
+                self.synced += 1;
+            }
             SyncState::Waiting => {
-                self.streams
-                    .get_mut(&stream)
-                    .expect("stream outlives its watchers")
-                    .waiting
-                    .insert((cursor, slot));
-                self.schedule_replay(stream);
+                self.stream_mut(stream).waiting.insert((cursor, slot));
             }
             SyncState::Replaying => {
-                self.replaying.insert(&watcher.target, slot);
-                self.insert_cursor(slot);
+                self.stream_mut(stream).replaying.insert((cursor, slot));
+                self.groups[group].replaying.insert((cursor, slot));
+                self.update_wide_groups(group);
             }
-            SyncState::Served => unreachable!("Served is entered only from Replaying"),
         }
     }
 
     /// Removes a watcher from the indexes for its sync state.
     fn unregister(&mut self, slot: u32) {
-        let watcher = &self.watchers[slot];
-        match watcher.state {
-            SyncState::Synced => self.synced.remove(&watcher.target, slot),
+        let Watcher { stream, group, cursor, state, .. } = self.watchers[slot];
+        match state {
+            SyncState::Synced => {
+                self.synced -= 1;
+                self.groups[group].synced.remove(&slot);
+                if self.groups[group].synced.is_empty() {
+                    self.index.remove(&self.groups[group].selector, group);
+                }
+            }
             SyncState::Waiting => {
-                let stream =
-                    self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
-                stream.waiting.remove(&(watcher.cursor, slot));
+                self.stream_mut(stream).waiting.remove(&(cursor, slot));
             }
             SyncState::Replaying => {
-                self.replaying.remove(&watcher.target, slot);
-                self.remove_cursor(slot);
+                self.stream_mut(stream).replaying.remove(&(cursor, slot));
+                self.groups[group].replaying.remove(&(cursor, slot));
+                self.update_wide_groups(group);
             }
-            SyncState::Served => self.replaying.remove(&watcher.target, slot),
         }
-    }
-
-    fn transition(&mut self, slot: u32, state: SyncState, cursor: i64) {
-        self.unregister(slot);
-        let watcher = &mut self.watchers[slot];
-        (watcher.state, watcher.cursor) = (state, cursor);
-        self.register(slot);
     }
 
     fn remove_watcher(&mut self, slot: u32) {
         self.unregister(slot);
-        let watcher = self.watchers.remove(slot);
-        let stream = self.streams.get_mut(&watcher.stream).expect("stream outlives its watchers");
-        stream.watchers.remove(&watcher.id);
-        if watcher.progress_notify {
-            self.unsubscribe_progress(watcher.stream);
+        let Watcher { stream, id, group, progress_notify, .. } = self.watchers.remove(slot);
+        self.stream_mut(stream).watchers.remove(&id);
+        if progress_notify {
+            self.unsubscribe_progress(stream);
+        }
+
+        self.groups[group].watchers -= 1;
+        if self.groups[group].watchers == 0 {
+            self.group_slots.remove(&self.groups.remove(group).selector);
         }
     }
 
-    /// Queues a stream for replay if it has unsynced watchers and buffer capacity.
-    fn schedule_replay(&mut self, id: StreamId) {
-        if self.is_full(id) {
-            return;
-        }
-        let Some(stream) = self.streams.get_mut(&id) else { return };
-        if !stream.queued && stream.has_unsynced() {
-            stream.queued = true;
-            self.replay_queue.push_back(id);
-        }
-    }
-
-    /// Asserts the invariants. Tests and simulation call this often, so a synced watcher, the
-    /// common case, costs only one lookup.
+    /// Asserts the invariants.
     pub fn check_invariants(&self) {
-        let (mut unsynced, mut watchers) = (0, 0);
         for (&id, stream) in &self.streams {
-            unsynced += stream.waiting.len() + stream.replaying.len();
-            watchers += stream.watchers.len();
             assert!(
                 stream.queued
                     || !stream.has_unsynced()
-                    || stream.buffered >= self.options.buffer_bytes_min,
+                    || stream.buffered >= self.settings.buffer_bytes_min,
                 "{id:?} should be queued for replay"
             );
-            let (mut waiting, mut replaying, mut progress_watchers) = (0, 0, 0);
+
+            let mut progress_watchers = 0;
             for (&watch_id, &slot) in &stream.watchers {
                 let watcher = &self.watchers[slot];
                 assert_eq!((watcher.stream, watcher.id), (id, watch_id));
@@ -364,32 +402,40 @@ impl WatchDispatcher {
                     watcher.state == SyncState::Synced || watcher.cursor <= self.head,
                     "unsynced watcher's cursor is past the head"
                 );
-                assert!(watcher.pending.is_empty(), "watcher has unflushed events");
-                waiting += usize::from(watcher.state == SyncState::Waiting);
-                replaying += usize::from(watcher.state == SyncState::Replaying);
+                let group = &self.groups[watcher.group];
+                let entry = (watcher.cursor, slot);
+                let is_registered = match watcher.state {
+                    SyncState::Synced => group.synced.contains(&slot),
+                    SyncState::Waiting => stream.waiting.contains(&entry),
+                    SyncState::Replaying => {
+                        stream.replaying.contains(&entry)
+                            && group.replaying.contains(&entry)
+                            && group.walk_budget.is_wide()
+                                == self.wide_groups.contains(&watcher.group)
+                    }
+                };
+                assert!(is_registered, "{watcher:?} is not registered");
                 progress_watchers += usize::from(watcher.progress_notify);
             }
-            // Equal counts, plus a distinct watcher for each entry, prove that every watcher has an
-            // entry.
-            assert_eq!((stream.waiting.len(), stream.replaying.len()), (waiting, replaying));
-            let entry_matches = |&(cursor, slot): &(i64, u32), state| {
-                let watcher = &self.watchers[slot];
-                (watcher.stream, watcher.cursor, watcher.state) == (id, cursor, state)
-            };
-            assert!(stream.waiting.iter().all(|entry| entry_matches(entry, SyncState::Waiting)));
-            assert!(
-                stream.replaying.iter().all(|entry| entry_matches(entry, SyncState::Replaying)
-                    && self.cursors.contains(entry))
-            );
             assert_eq!(stream.progress_watchers, progress_watchers);
             assert_eq!(
                 stream.next_tick.is_some_and(|at| self.progress_timers.contains(&(at, id))),
                 progress_watchers > 0
             );
         }
-        assert_eq!(watchers, self.watchers.len());
-        assert_eq!(unsynced, self.unsynced());
-        assert_eq!(self.cursors.len(), self.replaying.len());
-        assert!(self.dirty.is_empty());
+
+        // Every watcher has its entries, so equal counts prove that there are no others.
+        let of_streams =
+            |count: fn(&Stream) -> usize| -> usize { self.streams.values().map(count).sum() };
+        let of_groups = |count: fn(&Group) -> usize| -> usize {
+            self.groups.slots().map(|(_, group)| count(group)).sum()
+        };
+        assert_eq!(self.watchers(), of_streams(|stream| stream.watchers.len()));
+        assert_eq!(self.watchers(), of_groups(|group| group.watchers));
+        assert_eq!(self.synced, of_groups(|group| group.synced.len()));
+        let replaying = of_groups(|group| group.replaying.len());
+        assert_eq!(replaying, of_streams(|stream| stream.replaying.len()));
+        assert_eq!(self.unsynced() - replaying, of_streams(|stream| stream.waiting.len()));
+        assert_eq!(self.groups.len(), self.group_slots.len());
     }
 }

@@ -20,6 +20,7 @@ mod rows;
 mod snapshots;
 mod txns;
 mod views;
+mod watch_costs;
 mod watch_rules;
 mod watches;
 mod writes;

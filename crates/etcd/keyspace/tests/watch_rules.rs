@@ -113,6 +113,7 @@ fn summarize(response: &WatchResponse) -> String {
         WatchPayload::Canceled => "canceled".to_owned(),
         WatchPayload::Compacted { compact_revision } => format!("compacted {compact_revision}"),
         WatchPayload::Progress => "progress".to_owned(),
+        WatchPayload::LargeRevision { .. } => "large".to_owned(),
         WatchPayload::Events { events, prev_kv, .. } => {
             let event = |event: &keyspace::WatchEvent| {
                 let key = str::from_utf8(event.change.key()).unwrap();
@@ -186,9 +187,9 @@ fn empty_key_means_smallest_key() {
     member.watch(CreateWatchRequest { watch_id: 2, ..watch("", "\0", 0) });
     member.watch(CreateWatchRequest { watch_id: 3, ..watch("", "b", 0) });
     member.put("a", "1");
-    assert_eq!(member.received(), ["3@2: 2a=1", "2@2: 2a=1"], "ordered by key range");
+    assert_eq!(member.received(), ["2@2: 2a=1", "3@2: 2a=1"]);
     member.put("\0", "2");
-    assert_eq!(member.received(), ["1@3: 3\0=2", "3@3: 3\0=2", "2@3: 3\0=2"]);
+    assert_eq!(member.received(), ["1@3: 3\0=2", "2@3: 3\0=2", "3@3: 3\0=2"]);
     member.put("b", "3");
     assert_eq!(member.received(), ["2@4: 4b=3"]);
 }
@@ -267,7 +268,7 @@ fn prev_kv_is_sent_only_on_request() {
     member.put("a", "2");
     member.machine.delete(delete("a", ""));
     let expected =
-        ["1@2: 2a=1", "1@3: 3a=2(was 1)", "1@4: 4-a(was 2)", "2@2: 2a=1", "2@3: 3a=2", "2@4: 4-a"];
+        ["1@2: 2a=1", "2@2: 2a=1", "1@3: 3a=2(was 1)", "2@3: 3a=2", "1@4: 4-a(was 2)", "2@4: 4-a"];
     assert_eq!(member.received(), expected);
     member.machine.compact(3).unwrap();
     member.received();
@@ -384,7 +385,7 @@ fn blocked_stream_stops_buffering_and_catches_up_later() {
 }
 
 #[test]
-fn replay_shares_pages_and_is_round_robin_across_streams() {
+fn replay_shares_pages_and_favors_the_rearmost_after_own_turns() {
     let mut member =
         Member::new(WatchServerSettings { page_bytes: 1, ..WatchServerSettings::default() });
     for number in 0..12 {
@@ -412,7 +413,9 @@ fn replay_shares_pages_and_is_round_robin_across_streams() {
         "1 0@3: 3a=1",
         "1 1@3: 3a=1",
         "1 2@3: 3a=1",
-        "2 0@9: 9a=7",
+        "1 0@4: 4a=2",
+        "1 1@4: 4a=2",
+        "1 2@4: 4a=2",
     ];
     assert_eq!(received, expected);
     assert_eq!(member.watches.deadline(), Instant::ZERO, "replay is unfinished");
@@ -420,8 +423,7 @@ fn replay_shares_pages_and_is_round_robin_across_streams() {
 
 #[test]
 fn long_replay_is_split_into_bounded_responses() {
-    let mut member =
-        Member::new(WatchServerSettings { page_bytes: 4 << 20, ..WatchServerSettings::default() });
+    let mut member = Member::default();
     let value = "x".repeat(50_000);
     for _ in 0..20 {
         member.put("a", &value);
@@ -503,7 +505,7 @@ fn streams_share_total_buffer_limit() {
 }
 
 #[test]
-fn ten_thousand_watchers_share_one_stream_window() {
+fn full_stream_takes_one_revision_for_all_its_watchers_and_no_more() {
     let mut member = Member::default();
     for _ in 0..10_000 {
         member.watches.create(Instant::ZERO, ONE, watch("a", "b", 0));
@@ -521,7 +523,11 @@ fn ten_thousand_watchers_share_one_stream_window() {
             break;
         }
         let buffered: usize = round.iter().map(|(_, response)| response.weight()).sum();
-        assert!(buffered < (1 << 20) + 4000, "exceeds the stream's window: {buffered}");
+        if rounds == 0 {
+            assert!(round.len() == 10_000 && round.iter().all(|(_, it)| it.revision == 2));
+        } else {
+            assert!(buffered < 2 << 20, "exceeds the stream's window and a page: {buffered}");
+        }
         for (_, response) in &round {
             let WatchPayload::Events { events, .. } = &response.payload else {
                 panic!("{response:?}")
@@ -532,7 +538,7 @@ fn ten_thousand_watchers_share_one_stream_window() {
         rounds += 1;
     }
     assert_eq!((received, member.watches.unsynced()), (30_000, 0));
-    assert!(rounds > 20, "{rounds}");
+    assert!(rounds > 10, "{rounds}");
 }
 
 #[test]

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use consensus::{Instant, Position, Restore, Rng, StateMachine};
 use core::time::Duration;
 use keyspace::{
-    Command, CompactRequest, CreateWatchRequest, KeyChange, KeyRange, KeyValue, Keyspace,
-    MemoryValues, Op, Page, PageRequest, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
-    WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+    Command, CompactRequest, CreateWatchRequest, EventList, FreezableValueStore, KeyChange,
+    KeyRange, KeyValue, Keyspace, MemoryValues, Op, PageRequest, ReadValues, Revision, StreamId,
+    TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
@@ -42,12 +42,20 @@ impl ValueStore for Store {
         self.values.remove(at);
     }
 
-    fn page(&self, request: PageRequest) -> Option<Page> {
-        if request.from <= self.cold.get() { None } else { self.values.page(request) }
+    fn is_in_memory(&self, from: i64) -> bool {
+        from > self.cold.get()
     }
 
     fn bytes(&self) -> u64 {
         self.values.bytes()
+    }
+}
+
+impl FreezableValueStore for Store {
+    type Frozen = MemoryValues;
+
+    fn freeze(&self) -> MemoryValues {
+        self.values.clone()
     }
 }
 
@@ -83,6 +91,12 @@ struct Client {
     is_fast_reader: bool,
 }
 
+impl Client {
+    fn buffered(&self) -> usize {
+        self.unread.iter().sum::<usize>() + self.unacked
+    }
+}
+
 struct World {
     rng: Rng,
     options: WatchServerSettings,
@@ -100,6 +114,9 @@ struct World {
     pending_page: Option<PageRequest>,
     delivered: usize,
     compacted: usize,
+    large_revisions: usize,
+    /// Whether there are enough keys before "a" to make a range wide.
+    has_wide_ranges: bool,
 }
 
 const KEYS: [&str; 6] = ["a", "b", "ba", "bb", "c", "d"];
@@ -113,6 +130,7 @@ impl World {
             buffer_bytes_min: 150,
             buffer_bytes_total: 4000,
             page_bytes: 100 << rng.below(6),
+            revision_bytes_max: 300 << (2 * rng.below(3)),
         };
         World {
             watches: WatchDispatcher::new(1, options.clone(), rng.next_u64()),
@@ -129,7 +147,30 @@ impl World {
             pending_page: None,
             delivered: 0,
             compacted: 0,
+            large_revisions: 0,
+            has_wide_ranges: false,
         }
+    }
+
+    /// Adds keys that never change, and compacts their events.
+    fn add_wide_ranges(&mut self) {
+        self.has_wide_ranges = true;
+        let puts = (0..1100).map(|number| Command::Put(put(&format!("A{number}"), "")));
+        for command in puts {
+            self.apply_to_both(command);
+        }
+        self.write_command(Command::DeleteRange(delete("A0", "")));
+        let (position, command) = self.log.pop_front().unwrap();
+        self.member.apply(position, command, &mut Vec::new()).unwrap();
+        let revision = self.leader.revision();
+        self.apply_to_both(Command::Compact(CompactRequest { revision, physical: false }));
+        self.watches.advance(self.now, &self.member);
+    }
+
+    fn apply_to_both(&mut self, command: Command) {
+        let position = Position::new(0, self.leader.applied().index + 1);
+        self.leader.apply(position, command.clone(), &mut Vec::new()).unwrap();
+        self.member.apply(position, command, &mut Vec::new()).unwrap();
     }
 
     fn key(&mut self) -> &'static str {
@@ -168,9 +209,13 @@ impl World {
         }
     }
 
-    /// Applies a random command on the leader and records its events in the model.
     fn write(&mut self) {
         let command = self.command();
+        self.write_command(command);
+    }
+
+    /// Applies a command on the leader and records its events in the model.
+    fn write_command(&mut self, command: Command) {
         let Position { epoch, index } = self.leader.applied();
         let position = Position::new(epoch, index + 1);
         let from = Revision::new(self.leader.revision() + 1, 0);
@@ -204,14 +249,11 @@ impl World {
         self.watches.advance(self.now, &self.member);
         self.verify_responses();
         if self.rng.one_in(4, 5) {
-            self.pending_page = self.watches.replay(&self.member).or(self.pending_page);
+            self.pending_page = self.watches.replay(&self.member).or(self.pending_page.take());
             self.verify_responses();
         }
-        if let Some(request) = self.pending_page
-            && self.rng.one_in(1, 2)
-        {
-            self.pending_page = None;
-            self.read_page(request);
+        if let Some(request) = self.pending_page.take_if(|_| self.rng.one_in(1, 2)) {
+            self.read_page(&request);
         }
         self.watches.check_invariants();
         self.member.sweep(self.rng.below(8) as usize);
@@ -221,14 +263,11 @@ impl World {
     }
 
     /// Delivers a page, possibly after further writes and sweeps.
-    fn read_page(&mut self, request: PageRequest) {
+    fn read_page(&mut self, request: &PageRequest) {
         if self.rng.one_in(1, 10) {
             return self.watches.on_page_failed();
         }
-        let durable = self.member.values().cold.get();
-        let request = PageRequest { upto: request.upto.min(durable.max(request.from)), ..request };
-        let changes = self.member.values().scan(Revision::new(request.from, 0)).map(Ok::<_, ()>);
-        let page = Page::from_changes(request, changes).unwrap();
+        let page = request.read(&self.member.read_view());
         for _ in 0..self.rng.below(3) {
             self.write();
             let (position, command) = self.log.pop_front().unwrap();
@@ -279,9 +318,10 @@ impl World {
             0 | 1 => 0,
             2 => head + 1 + self.rng.below(10) as i64,
             3 => -1,
+            _ if self.has_wide_ranges => head - self.rng.below(15) as i64,
             _ => 1 + self.rng.below(head as u64) as i64,
         };
-        let key = self.key();
+        let key = if self.has_wide_ranges && self.rng.one_in(2, 3) { "A" } else { self.key() };
         let end = self.end();
         let mut flag = || self.rng.one_in(1, 3);
         let request = CreateWatchRequest {
@@ -335,14 +375,43 @@ impl World {
     /// Drains and verifies the dispatcher's responses.
     fn verify_responses(&mut self) {
         let responses: Vec<_> = self.watches.responses().collect();
-        for (stream, response) in responses {
+        let buffered_before: BTreeMap<StreamId, usize> =
+            self.clients.iter().map(|(&id, client)| (id, client.buffered())).collect();
+        let mut sent_to_watcher: BTreeMap<(StreamId, i64), usize> = BTreeMap::new();
+        for (stream, mut response) in responses {
             let behind = self.watches.unsynced() > 0;
             let Some(client) = self.clients.get_mut(&stream) else {
                 panic!("{stream:?} is closed: {response:?}")
             };
-            let buffered: usize = client.unread.iter().sum::<usize>() + client.unacked;
+            let buffered = client.buffered();
             let full = buffered + response.weight() >= self.options.buffer_bytes_min;
             client.unread.push_back(response.weight());
+
+            // A stream takes a batch for all its watchers. For one watcher, a batch has a response
+            // with events, and perhaps a large revision.
+            let sent = sent_to_watcher.entry((stream, response.watch_id)).or_default();
+            let is_events = matches!(response.payload, WatchPayload::Events { .. });
+            let is_large = matches!(response.payload, WatchPayload::LargeRevision { .. });
+            if is_events || is_large {
+                let before_batch = buffered_before[&stream] + if is_large { 0 } else { *sent };
+                assert!(
+                    before_batch < self.options.buffer_bytes_max,
+                    "events sent to a full stream"
+                );
+                *sent += response.weight();
+            }
+
+            if let WatchPayload::LargeRevision { events: mut cursor, fragment } = response.payload {
+                let view = self.member.unswept_view();
+                let mut events = Vec::new();
+                while !cursor.is_done() {
+                    events.extend(cursor.read(&view, self.rng.below(600) as usize).unwrap());
+                }
+                let prev_kv = client.watchers[&response.watch_id].request.prev_kv;
+                let events = EventList::new(events, prev_kv);
+                response.payload = WatchPayload::Events { events, prev_kv, fragment };
+                self.large_revisions += 1;
+            }
             verify_response(
                 client,
                 response,
@@ -390,7 +459,7 @@ impl World {
                 self.pending_page = self.watches.replay(&self.member);
             }
             if let Some(request) = self.pending_page.take() {
-                let page = self.member.values().values.page(request).unwrap();
+                let page = request.read(&self.member.read_view());
                 self.watches.on_page_read(&self.member, page);
             }
             self.verify_responses();
@@ -492,10 +561,10 @@ fn verify_response<V: ValueStore>(
                 }
             }
         }
+        WatchPayload::LargeRevision { .. } => unreachable!("the caller has read its events"),
         WatchPayload::Events { events, prev_kv, fragment } => {
             let watcher = client.watchers.get_mut(&watch_id).expect("the watcher exists");
             assert_eq!((prev_kv, fragment), (watcher.request.prev_kv, watcher.request.fragment));
-            assert!(buffered < options.buffer_bytes_max, "events sent to a full stream");
             assert!(revision <= head && !events.is_empty());
             let expected = expected(watcher, history, revision);
             // At the compact revision, only each key's last change is kept.
@@ -522,18 +591,14 @@ fn verify_response<V: ValueStore>(
                 "ordered, unique, reliable and atomic up to {revision}, for {watcher:?}"
             );
             if prev_kv {
-                for event in &events {
+                for event in events.iter() {
                     let recorded = history
                         .iter()
                         .find(|recorded| recorded.at == event.revision)
                         .expect("the event is in the history");
-                    let readable = recorded.at.main > compacted;
-                    assert_eq!(
-                        event.prev_kv,
-                        recorded.previous.clone().filter(|_| readable),
-                        "prev_kv at {}",
-                        recorded.at
-                    );
+                    // A page may have been read before the compaction.
+                    let is_compacted = recorded.at.main <= compacted && event.prev_kv.is_none();
+                    assert!(event.prev_kv == recorded.previous || is_compacted, "{event:?}");
                 }
             }
             *delivered += events.len();
@@ -547,8 +612,12 @@ fn events_are_delivered_exactly_once_in_order() {
     let mut delivered = 0;
     let mut compacted = 0;
     let mut lagged = 0;
+    let mut large_revisions = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);
+        if seed % 16 == 0 {
+            world.add_wide_ranges();
+        }
         for _ in 0..600 {
             world.step();
             lagged += world.watches.unsynced();
@@ -556,10 +625,11 @@ fn events_are_delivered_exactly_once_in_order() {
         world.quiesce();
         delivered += world.delivered;
         compacted += world.compacted;
+        large_revisions += world.large_revisions;
     }
     assert!(
-        delivered > 40_000 && compacted > 500 && lagged > 50_000,
+        delivered > 40_000 && compacted > 500 && lagged > 50_000 && large_revisions > 1000,
         "insufficient coverage: {delivered} events, {compacted} compacted watchers, {lagged} lag \
-         samples"
+         samples, {large_revisions} large revisions"
     );
 }

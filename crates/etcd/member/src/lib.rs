@@ -118,7 +118,7 @@ pub enum HousekeepingEffect {
     Reply(StreamId, Option<WatchResponse>),
     /// Send an unsolicited response, such as events, to a stream.
     Notify(StreamId, WatchResponse),
-    /// Read a page of history and pass it to [`Housekeeping::on_page`].
+    /// Read a page of history from a read view, and pass it to [`Housekeeping::on_page`].
     Read(DataFileId, PageRequest),
     /// Send [`replica::ProtocolCommand::AwaitSync`] to the protocol.
     AwaitSync(Position),

@@ -48,7 +48,7 @@ async fn writes_beyond_the_replica_limit_wait() {
 }
 
 #[tokio::test]
-async fn large_watch_events_wait_for_response_memory() {
+async fn large_watch_events_pass_a_small_response_limit() {
     let cluster = Cluster::start(1, |config| config.unsent_bytes_max = 64 << 10).await;
     let request = Transport::Grpc.request(WATCH, r#"{"create_request":{"key":"YQ=="}}"#, &[]);
     let mut streams = Vec::new();

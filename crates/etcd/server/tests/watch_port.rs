@@ -1,22 +1,23 @@
 //! Watch streams: termination, fragmentation and metrics.
 
-use crate::support::Cluster;
-use crate::support::transports::{Transport, WATCH};
+use crate::membership::until;
+use crate::support::transports::{LOCK, Outcome, Transport, WATCH};
+use crate::support::{Client, Cluster};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{
-    DeleteRangeRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
-    WatchResponse,
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, WatchCancelRequest,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use http_body_util::BodyExt;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 struct WatchStream {
@@ -168,6 +169,129 @@ async fn revision_is_fragmented_only_on_request() {
         (first.kv.as_ref().unwrap().mod_revision, first.prev_kv.as_ref().unwrap().value.len()),
         (102, 10_000)
     );
+}
+
+#[tokio::test]
+async fn revision_beyond_memory_is_streamed_despite_a_compaction() {
+    const KEYS: usize = 90;
+    const VALUE_BYTES: usize = 100_000;
+    // A revision may take 8 MiB. The second member's responses are scarce, so its pieces are small.
+    for unsent_bytes_max in [64 << 20, 64 << 10] {
+        let cluster = Cluster::start(1, |config| {
+            config.memory_limit.bytes = Some(128 << 20);
+            config.unsent_bytes_max = unsent_bytes_max;
+        })
+        .await;
+        let client = cluster.client(0);
+        let value = |number: usize| format!("{number:04}").repeat(VALUE_BYTES / 4);
+        for number in 0..KEYS {
+            client.put(&format!("k{number:02}"), &value(number)).await.unwrap();
+        }
+
+        let mut streams = Vec::new();
+        for (fragment, range_end) in [(true, "l"), (false, "k30")] {
+            let mut stream = WatchStream::open(cluster.client(0).channel, false).await.unwrap();
+            let request = WatchCreateRequest { range_end: range_end.into(), ..watch_all_keys() };
+            stream.create(WatchCreateRequest { prev_kv: true, fragment, ..request });
+            assert!(stream.next().await.unwrap().created);
+            streams.push(stream);
+        }
+        let json = r#"{"create_request":{"key":"aw==","range_end":"bA==","prev_kv":true}}"#;
+        let request = Transport::JsonHttp1.request(WATCH, json, &[]);
+        let mut body = Transport::JsonHttp1.send(cluster.address(0), request).await.unwrap();
+        body.frame().await.unwrap().unwrap();
+
+        let mut kv = KvClient::new(client.channel.clone());
+        let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+        let revision = kv.delete_range(all).await.unwrap().into_inner().header.unwrap().revision;
+        kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
+
+        let read_grpc = async |stream: &mut WatchStream, count: usize| {
+            let mut values = Vec::new();
+            let mut responses = 0;
+            while values.len() < count {
+                let response = stream.next().await.unwrap();
+                values
+                    .extend(response.events.into_iter().map(|event| event.prev_kv.unwrap().value));
+                assert_eq!(response.fragment, values.len() < count);
+                responses += 1;
+            }
+            assert!(values.into_iter().eq((0..count).map(value)));
+            responses
+        };
+        let read_json = async {
+            let mut line = Vec::new();
+            while !line.ends_with(b"\n") {
+                line.extend_from_slice(body.frame().await.unwrap().unwrap().data_ref().unwrap());
+            }
+            let line: serde_json::Value = serde_json::from_slice(&line).unwrap();
+            let events = line["result"]["events"].as_array().unwrap();
+            events.iter().filter(|event| event["prev_kv"]["value"].is_string()).count()
+        };
+        let [fragmented, whole] = &mut streams[..] else { unreachable!() };
+        let read_json = timeout(Duration::from_secs(60), read_json);
+        let received = tokio::join!(read_grpc(fragmented, KEYS), read_grpc(whole, 30), read_json);
+        assert_eq!(received, (5, 1, Ok(KEYS)));
+    }
+}
+
+#[tokio::test]
+async fn lock_is_passed_on_by_a_large_revision() {
+    let cluster = Cluster::start(1, |config| config.memory_limit.bytes = Some(16 << 20)).await;
+    let client = cluster.client(0);
+    for key in ["a", "b"] {
+        client.put(key, &"x".repeat(1_000_000)).await.unwrap();
+    }
+    let mut stream = WatchStream::open(client.channel.clone(), false).await.unwrap();
+    stream.create(WatchCreateRequest { prev_kv: true, ..watch_all_keys() });
+    assert!(stream.next().await.unwrap().created);
+
+    let lock = async |id: i64| {
+        LeaseClient::new(client.channel.clone())
+            .lease_grant(LeaseGrantRequest { ttl: 600, id })
+            .await
+            .unwrap();
+        let json = format!(r#"{{"name":"bA==","lease":{id}}}"#);
+        Transport::Grpc.call(cluster.address(0), LOCK, &json, &[]).await
+    };
+    assert_eq!(lock(1).await, Outcome::Served);
+    let release = async {
+        until("the second lock call is not waiting", async || {
+            cluster.http(0, "/metrics").await.1.contains("etcd_debugging_mvcc_watcher_total 2\n")
+        })
+        .await;
+        let request =
+            DeleteRangeRequest { key: "a".into(), range_end: "l/2".into(), prev_kv: false };
+        KvClient::new(client.channel.clone()).delete_range(request).await.unwrap();
+    };
+    assert_eq!(tokio::join!(lock(2), release).0, Outcome::Served);
+}
+
+#[tokio::test]
+async fn unread_streams_delay_no_other_call_of_their_connection() {
+    let cluster = Cluster::start(1, |config| config.unsent_bytes_max = 4 << 20).await;
+    let channel = Endpoint::from_shared(format!("http://{}", cluster.address(0)))
+        .unwrap()
+        .initial_stream_window_size(64 << 10)
+        .initial_connection_window_size(1 << 30)
+        .connect_lazy();
+    let mut streams = Vec::new();
+    for _ in 0..10 {
+        let mut stream = WatchStream::open(channel.clone(), false).await.unwrap();
+        stream.create(watch_all_keys());
+        assert!(stream.next().await.unwrap().created);
+        streams.push(stream);
+    }
+
+    // The nine unread streams together exceed the connection's share at once.
+    let client = Client { channel };
+    let value = "x".repeat(1_000_000);
+    for _ in 0..3 {
+        cluster.client(0).put("k", &value).await.unwrap();
+        assert_eq!(streams[9].next().await.unwrap().events.len(), 1);
+    }
+    let read = timeout(Duration::from_secs(30), client.value("k")).await;
+    assert!(read.expect("response within 30 s") == value);
 }
 
 #[tokio::test]

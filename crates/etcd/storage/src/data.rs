@@ -53,7 +53,7 @@ pub(crate) use pages::recorded_identity;
 pub use stream::SnapshotStream;
 pub use survey::{DataFileSurvey, LostRows, SurveyedCommit};
 pub use temp_file::AnonymousTempFile;
-pub use values::{DataValues, HistoryReader};
+pub use values::DataValues;
 
 pub(crate) use directory::DIR;
 

@@ -55,8 +55,8 @@ mod wal_repair;
 pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
     AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader,
-    DataFileSurvey, DataValues, FrozenValues, HistoryReader, LostRows, Machine, ReceiveError,
-    SealedData, SnapshotStream, SurveyedCommit, is_data_file,
+    DataFileSurvey, DataValues, FrozenValues, LostRows, Machine, ReceiveError, SealedData,
+    SnapshotStream, SurveyedCommit, is_data_file,
 };
 pub use data_repair::{
     AwaitedSnapshot, RepairContext, compact_wal, discard_data_file, ensure_no_data_repair,

@@ -12,7 +12,7 @@ use etcd_storage::{
     open_keyspace,
 };
 use keyspace::{
-    Command, Keyspace, KeyspaceResult, MemoryValues, PageRequest, PutRequest, ReadValues,
+    Command, Keyspace, KeyspaceResult, MemoryValues, PutRequest, ReadValues,
     ValueStore,
 };
 use std::collections::BTreeMap;
@@ -504,21 +504,4 @@ fn disk_operations_are_deterministic() {
     let second = run();
     assert_eq!(first.0, second.0);
     assert!(first.1 == second.1, "the files differ");
-}
-
-#[test]
-fn page_starting_before_first_revision_returns_full_history() {
-    let disk = MemoryDisk::new();
-    let mut store = bootstrap(&disk).unwrap();
-    for number in 0..9 {
-        let request = PutRequest { key: Bytes::from(vec![number]), ..PutRequest::default() };
-        apply(&mut store.machine, Command::Put(request)).unwrap();
-    }
-    assert!(flush(&mut store.machine));
-    for from in [i64::MIN, -1, 0, 1, 2] {
-        let request = PageRequest { from, upto: 10, budget: usize::MAX };
-        let page = store.machine.values().history_reader().read(request).unwrap();
-        let revisions: Vec<i64> = page.changes.iter().map(|(at, _)| at.main).collect();
-        assert_eq!((page.through, revisions), (10, (2..=10).collect()), "from {from}");
-    }
 }

@@ -25,7 +25,7 @@ pub(super) enum RangeEnd {
 }
 
 impl RangeEnd {
-    fn is_after(&self, key: &[u8]) -> bool {
+    pub(super) fn is_after(&self, key: &[u8]) -> bool {
         match self {
             RangeEnd::Before(end) => key < &end[..],
             RangeEnd::Unbounded => true,
@@ -42,14 +42,14 @@ struct Node {
     end: RangeEnd,
     /// The maximum end in this subtree.
     max_end: RangeEnd,
-    /// The watchers of exactly this range. Empty only in free nodes.
-    watchers: BTreeSet<u32>,
+    /// The groups of exactly this range. Empty only in free nodes.
+    groups: BTreeSet<u32>,
     left: u32,
     right: u32,
     height: u8,
 }
 
-/// An interval tree of ranges, each with its watchers.
+/// An interval tree of ranges, each with its groups.
 #[derive(Debug)]
 pub(super) struct IntervalTree {
     nodes: Vec<Node>,
@@ -64,17 +64,17 @@ impl Default for IntervalTree {
 }
 
 impl IntervalTree {
-    /// Adds a watcher of the range.
-    pub(super) fn insert(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
-        self.root = self.insert_into(self.root, start, end, watcher);
+    /// Adds a group of the range.
+    pub(super) fn insert(&mut self, start: &Bytes, end: &RangeEnd, group: u32) {
+        self.root = self.insert_into(self.root, start, end, group);
     }
 
-    /// Removes a watcher of the range. Panics if it is not registered.
-    pub(super) fn remove(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) {
-        self.root = self.remove_from(self.root, start, end, watcher);
+    /// Removes a group of the range. Panics if it is not registered.
+    pub(super) fn remove(&mut self, start: &Bytes, end: &RangeEnd, group: u32) {
+        self.root = self.remove_from(self.root, start, end, group);
     }
 
-    /// Appends the watchers of all ranges that contain `key`.
+    /// Appends the groups of all ranges that contain `key`.
     pub(super) fn stab(&self, key: &[u8], found: &mut Vec<u32>) {
         self.stab_subtree(self.root, key, found);
     }
@@ -92,48 +92,48 @@ impl IntervalTree {
             return;
         }
         if node.end.is_after(key) {
-            found.extend(&node.watchers);
+            found.extend(&node.groups);
         }
         self.stab_subtree(node.right, key, found);
     }
 
-    fn insert_into(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn insert_into(&mut self, at: u32, start: &Bytes, end: &RangeEnd, group: u32) -> u32 {
         if at == NONE {
-            return self.allocate_node(start, end, watcher);
+            return self.allocate_node(start, end, group);
         }
         match self.order(at, start, end) {
             Ordering::Equal => {
-                self.node_mut(at).watchers.insert(watcher);
+                self.node_mut(at).groups.insert(group);
                 return at;
             }
             Ordering::Less => {
-                let left = self.insert_into(self.node(at).left, start, end, watcher);
+                let left = self.insert_into(self.node(at).left, start, end, group);
                 self.node_mut(at).left = left;
             }
             Ordering::Greater => {
-                let right = self.insert_into(self.node(at).right, start, end, watcher);
+                let right = self.insert_into(self.node(at).right, start, end, group);
                 self.node_mut(at).right = right;
             }
         }
         self.balance(at)
     }
 
-    fn remove_from(&mut self, at: u32, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn remove_from(&mut self, at: u32, start: &Bytes, end: &RangeEnd, group: u32) -> u32 {
         assert!(at != NONE, "range is not in the tree");
         match self.order(at, start, end) {
             Ordering::Equal => {
-                assert!(self.node_mut(at).watchers.remove(&watcher), "watcher is not registered");
-                if !self.node(at).watchers.is_empty() {
+                assert!(self.node_mut(at).groups.remove(&group), "group is not registered");
+                if !self.node(at).groups.is_empty() {
                     return at;
                 }
                 return self.drop_node(at);
             }
             Ordering::Less => {
-                let left = self.remove_from(self.node(at).left, start, end, watcher);
+                let left = self.remove_from(self.node(at).left, start, end, group);
                 self.node_mut(at).left = left;
             }
             Ordering::Greater => {
-                let right = self.remove_from(self.node(at).right, start, end, watcher);
+                let right = self.remove_from(self.node(at).right, start, end, group);
                 self.node_mut(at).right = right;
             }
         }
@@ -231,17 +231,17 @@ impl IntervalTree {
         if at == NONE { 0 } else { self.node(at).height }
     }
 
-    fn allocate_node(&mut self, start: &Bytes, end: &RangeEnd, watcher: u32) -> u32 {
+    fn allocate_node(&mut self, start: &Bytes, end: &RangeEnd, group: u32) -> u32 {
         let mut node = Node {
             start: start.clone(),
             end: end.clone(),
             max_end: end.clone(),
-            watchers: BTreeSet::new(),
+            groups: BTreeSet::new(),
             left: NONE,
             right: NONE,
             height: 1,
         };
-        node.watchers.insert(watcher);
+        node.groups.insert(group);
         if let Some(at) = self.free.pop() {
             *self.node_mut(at) = node;
             return at;
@@ -272,7 +272,7 @@ mod tests {
                 return 0;
             }
             let node = self.node(at);
-            assert!(!node.watchers.is_empty());
+            assert!(!node.groups.is_empty());
             let (left, right) = (self.check(node.left), self.check(node.right));
             assert!(left.abs_diff(right) <= 1, "balanced");
             assert_eq!(node.height, 1 + left.max(right));
@@ -302,19 +302,19 @@ mod tests {
             let mut rng = Rng::new(seed);
             let mut intervals = IntervalTree::default();
             let mut naive: Vec<(Bytes, RangeEnd, u32)> = Vec::new();
-            for watcher in 0..300 {
+            for group in 0..300 {
                 if rng.one_in(2, 5) && !naive.is_empty() {
-                    let (start, end, watcher) =
+                    let (start, end, group) =
                         naive.swap_remove(rng.below(naive.len() as u64) as usize);
-                    intervals.remove(&start, &end, watcher);
+                    intervals.remove(&start, &end, group);
                 } else {
                     let start = rng.below(20);
                     let end = match rng.below(22) {
                         n if n < 21 => RangeEnd::Before(key(start + 1 + n % (21 - start))),
                         _ => RangeEnd::Unbounded,
                     };
-                    intervals.insert(&key(start), &end, watcher);
-                    naive.push((key(start), end, watcher));
+                    intervals.insert(&key(start), &end, group);
+                    naive.push((key(start), end, group));
                 }
                 intervals.check(intervals.root);
                 let probe = key(rng.below(22));
@@ -335,12 +335,12 @@ mod tests {
     #[test]
     fn sorted_inserts_stay_balanced() {
         let mut intervals = IntervalTree::default();
-        for watcher in 0..10_000_u32 {
-            let start = Bytes::copy_from_slice(&watcher.to_be_bytes());
+        for group in 0..10_000_u32 {
+            let start = Bytes::copy_from_slice(&group.to_be_bytes());
             intervals.insert(
                 &start,
-                &RangeEnd::Before(Bytes::copy_from_slice(&(watcher + 1).to_be_bytes())),
-                watcher,
+                &RangeEnd::Before(Bytes::copy_from_slice(&(group + 1).to_be_bytes())),
+                group,
             );
         }
         assert!(intervals.check(intervals.root) <= 19, "height exceeds 1.44 log2(n)");

@@ -2,139 +2,200 @@
 //!
 //! ```text
 //!   revisions   … 41  42  43 ┊ 44  45  46 ┊ 47  48 …
-//!                            ╰─ one page ─╯
+//!                            ╰─ one part ─╯
 //!                            from       through       whole revisions only
 //! ```
 //!
-//! A page in memory is available immediately ([`ValueStore::page`]). Otherwise a background thread
-//! loads it with its own reader. History is immutable, so a page cannot be stale, but a compaction
-//! may have removed parts of it before the read. The caller therefore checks the compaction
-//! revision *after* the page arrives: a page that starts at or after it is complete.
+//! A page has one part per group. A part is read through the index ([`super::walk`]), or by a scan
+//! that all remaining parts share. A page that needs the disk is read from a [`ReadView`] on another
+//! thread. History is immutable, so such a page cannot be stale.
 
-use crate::{KeyChange, Revision, ValueStore};
+use super::collect::{Collected, Collector, build_event};
+use super::selector::Selector;
+use super::walk::{NARROW_KEYS_MAX, ReadMethod, walk};
+use crate::view::BorrowedKeyspaceView;
+use crate::{KeyChange, ReadValues, ReadView, Revision, ValueStore};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::convert::Infallible;
 
 /// A request for a page.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PageRequest {
-    /// The first revision to read.
-    pub from: i64,
-    /// The last revision to read: the head at the time of the request.
-    pub upto: i64,
-    /// Approximate maximum page size ([`KeyChange::bytes`]). The first revision is included even if
-    /// it is larger.
-    pub budget: usize,
-}
-
-/// A run of consecutive, complete revisions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Page {
-    /// The first revision covered.
-    pub from: i64,
-    /// The last revision covered, at least `from`. Covered revisions missing from `changes` were
-    /// compacted.
-    pub through: i64,
-    /// The changes in revision order.
-    pub changes: Vec<(Revision, KeyChange)>,
+pub struct PageRequest {
+    /// In order of priority: the last parts are omitted if the first fill the page.
+    pub(super) parts: Vec<PartRequest>,
+    /// The last revision to read: the head at the time of the request.
+    pub(super) upto: i64,
+    /// The size after which a walk or the scan starts no further revision.
+    pub(super) page_bytes: usize,
+    pub(super) revision_bytes_max: usize,
 }
 
-impl Page {
-    /// Builds a page from ordered changes that start at or after `request.from`. Stops reading at
-    /// the first revision that would exceed the budget, or after `request.upto`.
-    ///
-    /// The end of `changes` is treated as the end of history. A caller that has only part of the
-    /// requested range must lower `request.upto` accordingly.
-    pub fn from_changes<E>(
-        request: PageRequest,
-        changes: impl Iterator<Item = Result<(Revision, KeyChange), E>>,
-    ) -> Result<Page, E> {
-        assert!(request.from <= request.upto, "page request covers no revision: {request:?}");
-        let mut page = Page { from: request.from, through: request.upto, changes: Vec::new() };
-        let mut bytes = 0_usize;
-        // Start index of the last revision, which is dropped if it exceeds the budget.
-        let mut revision_start = 0;
-        for change in changes {
-            let (at, change) = change?;
-            debug_assert!(at.main >= request.from, "{at} is before the page");
-            if at.main > request.upto {
-                break;
-            }
-            if page.changes.last().is_none_or(|(last, _)| last.main < at.main) {
-                revision_start = page.changes.len();
-            }
-            bytes = bytes.saturating_add(change.bytes() as usize);
-            if bytes > request.budget && revision_start > 0 {
-                page.changes.truncate(revision_start);
-                page.through = at.main - 1;
-                break;
-            }
-            page.changes.push((at, change));
-        }
-        Ok(page)
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct PartRequest {
+    pub(super) selector: Arc<Selector>,
+    /// The first revision to read.
+    pub(super) from: i64,
+    /// The key limit for a walk, or `None` to join the scan.
+    pub(super) keys_max: Option<usize>,
+}
+
+/// The events of some groups in a part of the history.
+#[derive(Debug)]
+pub struct Page(pub(super) Vec<Part>);
+
+/// One group's events in a run of complete revisions.
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) selector: Arc<Selector>,
+    pub(super) from: i64,
+    /// The last revision covered. Below `from` if the scan has not reached the part.
+    pub(super) through: i64,
+    pub(super) collected: Collected,
+    pub(super) method: ReadMethod,
+}
+
+impl PageRequest {
+    /// Reads the page. If the view is not intact afterwards, its events must not be sent.
+    pub fn read<V: ReadValues>(&self, view: &ReadView<V>) -> Page {
+        self.read_from(&view.view())
     }
 
-    /// Reads a page from a store that has the entire range in memory.
-    pub(crate) fn scan<V: ValueStore + ?Sized>(values: &V, request: PageRequest) -> Page {
-        let changes = values.scan(Revision::new(request.from, 0)).map(Ok::<_, Infallible>);
-        match Page::from_changes(request, changes) {
-            Ok(page) => page,
-            Err(never) => match never {},
+    /// Whether the replica can read the page itself: its changes are in memory, and it walks only
+    /// narrow ranges.
+    pub(super) fn is_quick(&self, values: &impl ValueStore) -> bool {
+        self.parts.iter().all(|part| {
+            values.is_in_memory(part.from)
+                && part.keys_max.is_none_or(|keys| keys <= NARROW_KEYS_MAX)
+        })
+    }
+
+    pub(super) fn read_from<V: ReadValues>(&self, view: &BorrowedKeyspaceView<'_, V>) -> Page {
+        let mut parts = Vec::new();
+        let mut scanned = Vec::new();
+        let mut bytes = 0;
+        for request in &self.parts {
+            let from = Revision::new(request.from, 0);
+            let walked = (request.keys_max)
+                .and_then(|keys| walk(view.index, &request.selector, from, self.upto, keys));
+            match walked {
+                Some(revisions) => parts.push(self.fetch(view, request, revisions, &mut bytes)),
+                None => scanned.push(request),
+            }
+            if bytes >= self.page_bytes {
+                break;
+            }
         }
+        parts.extend(self.scan(view, &scanned));
+        Page(parts)
+    }
+
+    /// Reads the changes that a walk has found, and adds their memory to `bytes`.
+    fn fetch<V: ReadValues>(
+        &self,
+        view: &BorrowedKeyspaceView<'_, V>,
+        request: &PartRequest,
+        revisions: impl Iterator<Item = Revision>,
+        bytes: &mut usize,
+    ) -> Part {
+        // Each reader keeps its own position in the store.
+        let mut read = view.values.reader();
+        let mut read_previous = view.values.reader();
+        let mut collector = Collector::new(self.revision_bytes_max);
+        let mut through = self.upto;
+        let mut last = None;
+        for at in revisions {
+            if last.replace(at.main).is_some_and(|last| last < at.main)
+                && *bytes + collector.bytes() >= self.page_bytes
+            {
+                through = at.main - 1;
+                break;
+            }
+            collector.push(at, &[0], || {
+                let change = expect_change(at, read(at));
+                build_event(view, &mut read_previous, at, change, request.selector.prev_kv)
+            });
+            if collector.is_large() {
+                through = at.main;
+                break;
+            }
+        }
+
+        *bytes += collector.bytes();
+        request.part(through, collector.finish().remove(&0), ReadMethod::Walked)
+    }
+
+    /// Reads the history from the lowest revision of `requests`, once for all of them.
+    fn scan<V: ReadValues>(
+        &self,
+        view: &BorrowedKeyspaceView<'_, V>,
+        requests: &[&PartRequest],
+    ) -> Vec<Part> {
+        let Some((rearmost, &&PartRequest { from, .. })) =
+            (0..).zip(requests).min_by_key(|(_, request)| request.from)
+        else {
+            return Vec::new();
+        };
+
+        let mut read_previous = view.values.reader();
+        let mut collector = Collector::new(self.revision_bytes_max);
+        let mut recipients = Vec::new();
+        let mut through = self.upto;
+        let mut last = None;
+        // Bytes of the changes that the rearmost request does not select.
+        let mut wasted_bytes = 0;
+        let changes = view.values.scan(Revision::new(from, 0));
+        for (at, change) in changes.take_while(|(at, _)| at.main <= self.upto) {
+            if last.replace(at.main).is_some_and(|last| last < at.main)
+                && (collector.is_large() || wasted_bytes + collector.bytes() >= self.page_bytes)
+            {
+                through = at.main - 1;
+                break;
+            }
+
+            recipients.clear();
+            let mut wants_prev_kv = false;
+            for (number, request) in (0..).zip(requests) {
+                if request.from <= at.main && request.selector.selects(&change) {
+                    recipients.push(number);
+                    wants_prev_kv |= request.selector.prev_kv;
+                }
+            }
+            if !recipients.contains(&rearmost) {
+                wasted_bytes += change.bytes() as usize;
+            }
+            if !recipients.is_empty() {
+                let build = || build_event(view, &mut read_previous, at, change, wants_prev_kv);
+                collector.push(at, &recipients, build);
+            }
+
+            // The rest of a large revision cannot add a recipient.
+            if collector.is_large() && recipients.len() == requests.len() {
+                through = at.main;
+                break;
+            }
+        }
+
+        // Only one group is charged for the waste. Otherwise a scan would pay for a walk of each.
+        let mut lists = collector.finish();
+        let part = |(number, request): (u32, &&PartRequest)| {
+            let method = ReadMethod::Scanned {
+                exceeded_keys_max: request.keys_max.is_some(),
+                wasted_bytes: if number == rearmost { wasted_bytes } else { 0 },
+            };
+            request.part(through, lists.remove(&number), method)
+        };
+        (0..).zip(requests).map(part).collect()
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::MemoryValues;
-    use bytes::Bytes;
-
-    /// Builds a store from `(revision, count)` pairs, with `count` deletions of a one-byte key per
-    /// revision.
-    fn values(revisions: &[(i64, i64)]) -> MemoryValues {
-        let mut values = MemoryValues::default();
-        for &(main, count) in revisions {
-            for sub in 0..count {
-                values.put(
-                    Revision::new(main, sub),
-                    KeyChange::Delete { key: Bytes::from_static(b"k") },
-                );
-            }
-        }
-        values
+impl PartRequest {
+    fn part(&self, through: i64, collected: Option<Collected>, method: ReadMethod) -> Part {
+        let collected = collected.unwrap_or_default();
+        Part { selector: self.selector.clone(), from: self.from, through, collected, method }
     }
+}
 
-    fn page(values: &MemoryValues, from: i64, upto: i64, changes: usize) -> (i64, Vec<i64>) {
-        let change_bytes = KeyChange::Delete { key: Bytes::from_static(b"k") }.bytes() as usize;
-        let page = Page::scan(values, PageRequest { from, upto, budget: changes * change_bytes });
-        assert_eq!(page.from, from);
-        (page.through, page.changes.iter().map(|(at, _)| at.main).collect())
-    }
-
-    #[test]
-    fn page_ends_at_revision_boundary() {
-        let values = values(&[(2, 1), (3, 3), (4, 1), (7, 2), (8, 1)]);
-        assert_eq!(page(&values, 2, 8, 100), (8, [2, 3, 3, 3, 4, 7, 7, 8].into()));
-        assert_eq!(page(&values, 2, 8, 4), (3, [2, 3, 3, 3].into()));
-        assert_eq!(page(&values, 2, 8, 3), (2, [2].into()), "revision 3 does not fit entirely");
-        assert_eq!(
-            page(&values, 4, 8, 2),
-            (6, [4].into()),
-            "compacted revisions 5 and 6 use no budget"
-        );
-        assert_eq!(page(&values, 5, 6, 2), (6, [].into()));
-    }
-
-    #[test]
-    fn first_revision_may_exceed_budget() {
-        let values = values(&[(2, 1), (3, 3), (4, 1)]);
-        assert_eq!(page(&values, 3, 4, 1), (3, [3, 3, 3].into()));
-        assert_eq!(page(&values, 2, 4, 0), (2, [2].into()));
-    }
-
-    #[test]
-    fn page_stops_at_requested_revision() {
-        assert_eq!(page(&values(&[(2, 1), (3, 2), (4, 1)]), 2, 3, 100), (3, [2, 3, 3].into()));
-    }
+/// Unwraps a change that the index lists.
+pub(super) fn expect_change(at: Revision, change: Option<KeyChange>) -> KeyChange {
+    change.unwrap_or_else(|| panic!("index has a change at {at}, but the value store has none"))
 }

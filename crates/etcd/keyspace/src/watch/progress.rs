@@ -49,6 +49,7 @@ impl WatchDispatcher {
             stream.next_tick = Some(next);
             let slots: Vec<u32> = stream.watchers.values().copied().collect();
             self.progress_timers.insert((next, id));
+
             for slot in slots {
                 let watcher = &mut self.watchers[slot];
                 if !watcher.progress_notify {
@@ -73,7 +74,7 @@ impl WatchDispatcher {
 
     /// Registers a watcher for progress notifications, starting the stream's timer if needed.
     pub(super) fn subscribe_progress(&mut self, now: Instant, id: StreamId) {
-        let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
+        let stream = self.stream_mut(id);
         stream.progress_watchers += 1;
         if stream.next_tick.is_none() {
             let next = stream.tick_after(now);
@@ -84,7 +85,7 @@ impl WatchDispatcher {
 
     /// Unregisters a watcher, stopping the stream's timer if it was the last.
     pub(super) fn unsubscribe_progress(&mut self, id: StreamId) {
-        let stream = self.streams.get_mut(&id).expect("stream outlives its watchers");
+        let stream = self.stream_mut(id);
         stream.progress_watchers -= 1;
         if stream.progress_watchers == 0
             && let Some(tick) = stream.next_tick.take()

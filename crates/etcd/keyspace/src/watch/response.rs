@@ -1,9 +1,13 @@
 //! Watch requests and responses.
 
+use super::large::LargeRevision;
 use crate::{AuthError, KeyChange, KeyValue, Revision};
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
+use core::ops::Deref;
+use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 /// A request to create a watcher, mirroring etcd's WatchCreateRequest.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -60,9 +64,16 @@ pub enum WatchPayload {
     /// The events of one or more complete revisions.
     Events {
         /// The events in revision order.
-        events: Vec<Arc<WatchEvent>>,
+        events: EventList,
         /// Whether the watcher requested previous key-value pairs.
         prev_kv: bool,
+        /// Whether the response may be split.
+        fragment: bool,
+    },
+    /// The events of the header revision, which the stream reads itself.
+    LargeRevision {
+        /// A cursor at the first event.
+        events: Box<LargeRevision>,
         /// Whether the response may be split.
         fragment: bool,
     },
@@ -124,19 +135,98 @@ pub struct WatchEvent {
     pub prev_kv: Option<KeyValue>,
 }
 
+/// Events in revision order, shared by the responses to the watchers of a group.
+#[derive(Clone, Debug)]
+pub struct EventList(Arc<SharedEvents>);
+
+#[derive(Debug)]
+struct SharedEvents {
+    events: Vec<Arc<WatchEvent>>,
+    weight: usize,
+    /// The counter that includes the list until its last response is dropped.
+    memory: Option<EventMemory>,
+}
+
+/// Counts the memory of a dispatcher's event lists. Weights cannot, because they count a list once
+/// per watcher.
+#[derive(Clone, Debug, Default)]
+pub(super) struct EventMemory(Arc<AtomicUsize>);
+
 /// Approximate overhead in bytes per response and per event.
 const OVERHEAD: usize = 64;
+/// The weight of a large revision. It limits the number of them that a stream has queued.
+const LARGE_REVISION_WEIGHT: usize = 256 << 10;
 
 impl WatchEvent {
-    /// Approximate size in bytes when sent to one watcher.
-    pub fn weight(&self, prev_kv: bool) -> usize {
+    /// Approximate size in memory.
+    pub(super) fn memory_bytes(&self) -> usize {
+        size_of::<WatchEvent>() + self.data_bytes(true)
+    }
+
+    /// The size of the keys and values.
+    fn data_bytes(&self, prev_kv: bool) -> usize {
         let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
         let current = match &self.change {
             KeyChange::Put(kv) => bytes(kv),
             KeyChange::Delete { key } => key.len(),
         };
-        let previous = if prev_kv { self.prev_kv.as_ref().map_or(0, bytes) } else { 0 };
-        OVERHEAD + current + previous
+        current + self.prev_kv.as_ref().filter(|_| prev_kv).map_or(0, bytes)
+    }
+}
+
+impl EventList {
+    /// `prev_kv` is whether the events are sent with their previous values.
+    pub fn new(events: Vec<Arc<WatchEvent>>, prev_kv: bool) -> EventList {
+        EventList(Arc::new(SharedEvents::new(events, prev_kv)))
+    }
+}
+
+impl Deref for EventList {
+    type Target = [Arc<WatchEvent>];
+
+    fn deref(&self) -> &[Arc<WatchEvent>] {
+        &self.0.events
+    }
+}
+
+impl PartialEq for EventList {
+    fn eq(&self, other: &EventList) -> bool {
+        self.0.events == other.0.events
+    }
+}
+
+impl Eq for EventList {}
+
+impl SharedEvents {
+    fn new(events: Vec<Arc<WatchEvent>>, prev_kv: bool) -> SharedEvents {
+        let weight = events.iter().map(|event| OVERHEAD + event.data_bytes(prev_kv)).sum();
+        SharedEvents { events, weight, memory: None }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.weight + self.events.len() * (size_of::<WatchEvent>() - OVERHEAD)
+    }
+}
+
+impl Drop for SharedEvents {
+    fn drop(&mut self) {
+        if let Some(EventMemory(bytes)) = &self.memory {
+            bytes.fetch_sub(self.memory_bytes(), Relaxed);
+        }
+    }
+}
+
+impl EventMemory {
+    /// Like [`EventList::new`], and counts the list.
+    pub(super) fn list(&self, events: Vec<Arc<WatchEvent>>, prev_kv: bool) -> EventList {
+        let mut shared = SharedEvents::new(events, prev_kv);
+        shared.memory = Some(self.clone());
+        self.0.fetch_add(shared.memory_bytes(), Relaxed);
+        EventList(Arc::new(shared))
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.0.load(Relaxed)
     }
 }
 
@@ -145,9 +235,8 @@ impl WatchResponse {
     /// charges equals the amount later passed to [`crate::WatchDispatcher::release`].
     pub fn weight(&self) -> usize {
         match &self.payload {
-            WatchPayload::Events { events, prev_kv, .. } => {
-                OVERHEAD + events.iter().map(|event| event.weight(*prev_kv)).sum::<usize>()
-            }
+            WatchPayload::Events { events, .. } => OVERHEAD + events.0.weight,
+            WatchPayload::LargeRevision { .. } => LARGE_REVISION_WEIGHT,
             _ => OVERHEAD,
         }
     }

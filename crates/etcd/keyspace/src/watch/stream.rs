@@ -22,6 +22,10 @@ pub(super) struct Stream {
     pub(super) replaying: BTreeSet<(i64, u32)>,
     /// Whether the stream is in the replay queue.
     pub(super) queued: bool,
+    /// The number of replay turns so far.
+    pub(super) turns: u64,
+    /// The last batch of events that the stream has taken.
+    pub(super) batch: u64,
     /// The number of watchers that requested progress notifications.
     pub(super) progress_watchers: usize,
     /// The origin of the progress notification schedule.
@@ -39,6 +43,8 @@ impl Stream {
             waiting: BTreeSet::new(),
             replaying: BTreeSet::new(),
             queued: false,
+            turns: 0,
+            batch: 0,
             progress_watchers: 0,
             opened_at: now,
             interval,

@@ -1,22 +1,20 @@
-//! A watcher, and the table of all watchers.
+//! Watchers, their groups, and the tables that hold both.
 
-use super::response::{CreateWatchRequest, WatchEvent};
+use super::selector::Selector;
 use super::stream::StreamId;
-use super::target::WatchTarget;
-use crate::KeyChange;
+use super::walk::WalkBudget;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops;
 
-/// A watcher: a cursor, and the keys that it watches.
+/// A client's cursor into the history.
 #[derive(Debug)]
 pub(super) struct Watcher {
     pub(super) stream: StreamId,
     pub(super) id: i64,
-    pub(super) target: WatchTarget,
-    no_put: bool,
-    no_delete: bool,
-    pub(super) prev_kv: bool,
+    /// The slot of the watcher's [`Group`].
+    pub(super) group: u32,
     pub(super) fragment: bool,
     pub(super) progress_notify: bool,
     /// Whether no events were sent since the stream's last progress tick.
@@ -28,100 +26,88 @@ pub(super) struct Watcher {
     /// lag the head while synced.
     pub(super) cursor: i64,
     pub(super) state: SyncState,
-    /// Events awaiting a flush.
-    pub(super) pending: Vec<Arc<WatchEvent>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum SyncState {
     /// Receives new events directly.
     Synced,
-    /// Unsynced, waiting for replay.
+    /// Unsynced, and known only to its stream, so it costs other streams nothing.
     Waiting,
-    /// Unsynced, being replayed from history.
+    /// Unsynced, and receives the pages that cover its cursor.
     Replaying,
-    /// Replaying, and a recipient of the page being delivered.
-    Served,
 }
 
-impl Watcher {
-    pub(super) fn new(
-        stream: StreamId,
-        id: i64,
-        target: WatchTarget,
-        request: &CreateWatchRequest,
-        cursor: i64,
-        state: SyncState,
-    ) -> Watcher {
-        Watcher {
-            stream,
-            id,
-            target,
-            no_put: request.no_put,
-            no_delete: request.no_delete,
-            prev_kv: request.prev_kv,
-            fragment: request.fragment,
-            progress_notify: request.progress_notify,
-            idle: true,
-            start_revision: request.start_revision,
-            cursor,
-            state,
-            pending: Vec::new(),
-        }
-    }
+/// The watchers with the same selector. They share their lists of events.
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) selector: Arc<Selector>,
+    /// The number of watchers in any state.
+    pub(super) watchers: usize,
+    pub(super) synced: BTreeSet<u32>,
+    /// The replaying watchers, by cursor.
+    pub(super) replaying: BTreeSet<(i64, u32)>,
+    pub(super) walk_budget: WalkBudget,
+}
 
-    pub(super) fn passes_filters(&self, change: &KeyChange) -> bool {
-        match change {
-            KeyChange::Put(_) => !self.no_put,
-            KeyChange::Delete { .. } => !self.no_delete,
+impl Group {
+    pub(super) fn new(selector: Arc<Selector>) -> Group {
+        Group {
+            selector,
+            watchers: 0,
+            synced: BTreeSet::new(),
+            replaying: BTreeSet::new(),
+            walk_budget: WalkBudget::default(),
         }
     }
 }
 
-/// A slab of all watchers.
-#[derive(Debug, Default)]
-pub(super) struct WatcherSlots {
-    slots: Vec<Option<Watcher>>,
+/// A table that addresses its entries by slot number, and reuses free slots.
+#[derive(Debug)]
+pub(super) struct Slab<T> {
+    slots: Vec<Option<T>>,
     free: Vec<u32>,
 }
 
-impl WatcherSlots {
+impl<T> Slab<T> {
+    pub(super) fn new() -> Slab<T> {
+        Slab { slots: Vec::new(), free: Vec::new() }
+    }
+
     pub(super) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 
-    pub(super) fn insert(&mut self, watcher: Watcher) -> u32 {
+    pub(super) fn insert(&mut self, entry: T) -> u32 {
         if let Some(slot) = self.free.pop() {
-            self.slots[slot as usize] = Some(watcher);
+            self.slots[slot as usize] = Some(entry);
             return slot;
         }
-        self.slots.push(Some(watcher));
-        u32::try_from(self.slots.len() - 1).expect("watcher count fits in u32")
+        self.slots.push(Some(entry));
+        u32::try_from(self.slots.len() - 1).expect("slot count fits in u32")
     }
 
-    pub(super) fn remove(&mut self, slot: u32) -> Watcher {
+    pub(super) fn remove(&mut self, slot: u32) -> T {
         self.free.push(slot);
         self.slots[slot as usize].take().expect("slot is occupied")
     }
 
     /// The occupied slots, in order.
-    pub(super) fn slots(&self) -> impl Iterator<Item = (u32, &Watcher)> {
-        (0..)
-            .zip(&self.slots)
-            .filter_map(|(slot, watcher)| watcher.as_ref().map(|watcher| (slot, watcher)))
+    pub(super) fn slots(&self) -> impl Iterator<Item = (u32, &T)> {
+        (0..).zip(&self.slots).filter_map(|(slot, entry)| Some((slot, entry.as_ref()?)))
     }
 }
 
-impl ops::Index<u32> for WatcherSlots {
-    type Output = Watcher;
+impl<T> ops::Index<u32> for Slab<T> {
+    type Output = T;
 
-    fn index(&self, slot: u32) -> &Watcher {
+    fn index(&self, slot: u32) -> &T {
         self.slots[slot as usize].as_ref().expect("slot is occupied")
     }
 }
 
-impl ops::IndexMut<u32> for WatcherSlots {
-    fn index_mut(&mut self, slot: u32) -> &mut Watcher {
+impl<T> ops::IndexMut<u32> for Slab<T> {
+    fn index_mut(&mut self, slot: u32) -> &mut T {
         self.slots[slot as usize].as_mut().expect("slot is occupied")
     }
 }

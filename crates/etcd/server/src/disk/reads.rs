@@ -8,8 +8,8 @@ use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use consensus::Fetch;
 use etcd_member::DataFileId;
-use etcd_storage::HistoryReader;
-use keyspace::PageRequest;
+use etcd_storage::FrozenValues;
+use keyspace::{PageRequest, ReadView};
 use runtime::disk_thread::DiskThread;
 use std::io::ErrorKind;
 use storage::repair::{Component, Damage};
@@ -20,8 +20,8 @@ use tokio::sync::mpsc::UnboundedSender;
 pub(crate) enum ReadCommand {
     /// Reads entries from the WAL.
     Fetch(Fetch),
-    /// Reads a page of the MVCC history.
-    Page { file: DataFileId, reader: HistoryReader, request: PageRequest },
+    /// Reads a page of the MVCC history. The replica detects a failed read, which its view shares.
+    Page { file: DataFileId, view: Box<ReadView<FrozenValues>>, request: PageRequest },
 }
 
 /// Spawns the read thread.
@@ -46,8 +46,8 @@ fn execute(log: &LogReader, command: ReadCommand) -> Result<DiskThreadsEvent, Fa
             reader,
             entries: log.read(first, last, budget).map_err(read_failure)?,
         },
-        ReadCommand::Page { file, reader, request } => {
-            DiskThreadsEvent::Data(DataEvent::Page(file, reader.read(request)?))
+        ReadCommand::Page { file, view, request } => {
+            DiskThreadsEvent::Data(DataEvent::Page(file, request.read(&view)))
         }
     })
 }

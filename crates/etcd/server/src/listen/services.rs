@@ -11,6 +11,7 @@ mod downgrade;
 mod election;
 mod health;
 mod kv;
+mod large_revision;
 mod leaderless;
 mod lease;
 mod lock;
@@ -216,7 +217,7 @@ impl Services {
         let budgets = method.is_subscription().then(|| ctx.budgets.clone());
         Ok(ResponseStream {
             messages: Ok(messages),
-            rest: Bytes::new(),
+            unfinished_bytes: 0,
             call,
             budgets,
             observer,

@@ -759,12 +759,14 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
         // Send errors are ignored: a disk thread that exits reports its own failure.
         match task {
             HousekeepingEffect::Reply(stream, response) => self.streams.reply(stream, response),
-            HousekeepingEffect::Notify(stream, response) => self.streams.notify(stream, response),
+            HousekeepingEffect::Notify(stream, response) => {
+                self.streams.notify(stream, response, machine);
+            }
             HousekeepingEffect::Respond(token, response) => self.pending.reply(token, response),
             HousekeepingEffect::Read(file, request) => {
                 let _ = self.outputs.reads.send(ReadCommand::Page {
                     file,
-                    reader: machine.values().history_reader(),
+                    view: Box::new(machine.read_view()),
                     request,
                 });
             }

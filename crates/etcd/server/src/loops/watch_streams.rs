@@ -1,10 +1,13 @@
 //! Open watch streams. Housekeeping handles their requests and produces their responses.
 
 use crate::metrics::Metrics;
-use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchReceivers, count_events};
+use crate::shared::watch::{
+    MessageToWatchStream, RetainedView, WatchCommand, WatchReceivers, count_events,
+};
 use etcd_member::{Housekeeping, WatchStreamRequest};
+use etcd_storage::Machine;
 use etcd_wire::error::KnownError;
-use keyspace::{StreamId, WatchResponse};
+use keyspace::{StreamId, WatchPayload, WatchResponse};
 use runtime::task::poll_batch;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,6 +18,8 @@ pub(crate) struct Streams {
     streams: HashMap<StreamId, OpenStream>,
     /// The streams that got notifications in this iteration.
     notified: Vec<StreamId>,
+    /// The view for the large revisions of this iteration.
+    view: Option<RetainedView>,
     receivers: WatchReceivers,
     /// Commands received but not yet handled.
     received: Vec<WatchCommand>,
@@ -37,6 +42,7 @@ impl Streams {
         Streams {
             streams: HashMap::new(),
             notified: Vec::new(),
+            view: None,
             receivers,
             received: Vec::new(),
             consumed: Vec::new(),
@@ -96,8 +102,15 @@ impl Streams {
     }
 
     /// Queues a notification until the next flush.
-    pub(crate) fn notify(&mut self, id: StreamId, response: WatchResponse) {
+    pub(crate) fn notify(&mut self, id: StreamId, response: WatchResponse, machine: &Machine) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
+        if matches!(response.payload, WatchPayload::LargeRevision { .. }) {
+            let view = self.view.get_or_insert_with(|| RetainedView::new(machine.unswept_view()));
+            stream.flush(&self.metrics);
+            let _ = stream.sender.send(MessageToWatchStream::LargeRevision(response, view.clone()));
+            return;
+        }
+
         if stream.notifications.is_empty() {
             self.notified.push(id);
             // Most streams get one response, which may stay queued for long.
@@ -108,6 +121,7 @@ impl Streams {
 
     /// Sends the queued notifications.
     pub(crate) fn flush(&mut self) {
+        self.view = None;
         for id in self.notified.drain(..) {
             if let Some(stream) = self.streams.get_mut(&id) {
                 stream.flush(&self.metrics);

@@ -367,12 +367,12 @@ impl Wiring<'_> {
         from_protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
     ) -> io::Result<(SpawnedLoopHandle, oneshot::Receiver<FatalError>)> {
         let Wiring { config, me, clock, .. } = *self;
+        let defaults = WatchServerSettings::default();
         let settings = WatchServerSettings {
             progress_interval: config.watch_progress_notify_interval,
-            buffer_bytes_total: config
-                .memory_limit
-                .share(16, WatchServerSettings::default().buffer_bytes_total),
-            ..WatchServerSettings::default()
+            buffer_bytes_total: config.memory_limit.share(16, defaults.buffer_bytes_total),
+            revision_bytes_max: config.memory_limit.share(16, defaults.revision_bytes_max),
+            ..defaults
         };
         let dispatcher = WatchDispatcher::new(replica.machine().revision(), settings, random_u64());
         let defaults = etcd_member::Options::default();

@@ -9,13 +9,21 @@
 //! A slow client never blocks the member. Unread events are queued up to the stream's limit. Beyond
 //! that, the watcher keeps only a cursor and replays the history when the client resumes reading.
 
+use super::views::ReadView;
 use crate::budget::Reservation;
+use arc_swap::ArcSwapOption;
 use etcd_member::WatchStreamRequest;
 use etcd_wire::error::KnownError;
 use keyspace::{StreamId, WatchPayload, WatchResponse};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 use tokio::sync::mpsc;
+
+/// Interval at which the view of a large revision is released unless a stream has read from it, and
+/// the maximum number of intervals. Meanwhile the data file cannot reuse freed pages.
+const RETAINED_VIEW_INTERVAL: Duration = Duration::from_secs(10);
+const RETAINED_VIEW_INTERVALS_MAX: usize = 6;
 
 /// A command from a watch stream to the member.
 #[derive(Debug)]
@@ -40,8 +48,46 @@ pub(crate) enum MessageToWatchStream {
     Response(Option<WatchResponse>),
     /// The unsolicited responses of one loop iteration, such as events.
     Notifications(Vec<WatchResponse>),
+    /// A response with a [`WatchPayload::LargeRevision`].
+    LargeRevision(WatchResponse, RetainedView),
     /// Ends the stream with this error.
     End(KnownError),
+}
+
+/// The view from which a large revision is read, so that a compaction that follows it closely costs
+/// no watch. It expires even if its streams are not polled, and they then use the newest view.
+#[derive(Clone, Debug)]
+pub(crate) struct RetainedView(Arc<ExpiringView>);
+
+#[derive(Debug)]
+struct ExpiringView {
+    view: ArcSwapOption<ReadView>,
+    /// Whether a stream has read from the view in this interval.
+    is_used: AtomicBool,
+}
+
+impl RetainedView {
+    pub(crate) fn new(view: ReadView) -> RetainedView {
+        let view = ArcSwapOption::from_pointee(view);
+        let retained = Arc::new(ExpiringView { view, is_used: AtomicBool::new(false) });
+        let weak = Arc::downgrade(&retained);
+        runtime::task::spawn(async move {
+            for interval in 1.. {
+                tokio::time::sleep(RETAINED_VIEW_INTERVAL).await;
+                let Some(retained) = weak.upgrade() else { return };
+                let is_used = retained.is_used.swap(false, Ordering::Relaxed);
+                if !is_used || interval == RETAINED_VIEW_INTERVALS_MAX {
+                    return retained.view.store(None);
+                }
+            }
+        });
+        RetainedView(retained)
+    }
+
+    pub(crate) fn get(&self) -> Option<Arc<ReadView>> {
+        self.0.is_used.store(true, Ordering::Relaxed);
+        self.0.view.load_full()
+    }
 }
 
 /// A handle through which watch streams send commands.
@@ -90,7 +136,7 @@ impl WatchHandle {
     }
 }
 
-/// The total number of events in `responses`.
+/// The total number of events in `responses`, without those of large revisions.
 pub(crate) fn count_events(responses: &[WatchResponse]) -> usize {
     let count = |response: &WatchResponse| match &response.payload {
         WatchPayload::Events { events, .. } => events.len(),

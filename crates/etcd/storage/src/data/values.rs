@@ -7,8 +7,7 @@ use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
 use super::removals::PendingRemovals;
 use keyspace::{
-    FreezableValueStore, KeyChange, Page, PageRequest, ReadValues, Revision, UnwrittenChanges,
-    ValueStore,
+    FreezableValueStore, KeyChange, ReadValues, Revision, UnwrittenChanges, ValueStore,
 };
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -97,11 +96,6 @@ impl DataValues {
         self.lookups.get()
     }
 
-    /// Returns a reader for loading history pages on another thread.
-    pub fn history_reader(&self) -> HistoryReader {
-        HistoryReader { file: self.file().clone() }
-    }
-
     fn spill(&mut self) {
         let unwritten = self.take_unwritten();
         match self.file().spill(&unwritten) {
@@ -120,6 +114,14 @@ impl ReadValues for DataValues {
     fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
         self.lookups.set(self.lookups.get() + revisions.len() as u64);
         self.current.get_all(revisions)
+    }
+
+    fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
+        let mut read = self.current.reader();
+        move |revision| {
+            self.lookups.set(self.lookups.get() + 1);
+            read(revision)
+        }
     }
 
     fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
@@ -160,17 +162,8 @@ impl ValueStore for DataValues {
         self.pending_bytes += REMOVAL_BYTES;
     }
 
-    fn page(&self, request: PageRequest) -> Option<Page> {
-        if request.from <= self.current.memory.floor().main {
-            return None;
-        }
-        let changes = self
-            .current
-            .memory
-            .range(Revision::new(request.from, 0))
-            .cloned()
-            .map(Ok::<_, DataError>);
-        Page::from_changes(request, changes).ok()
+    fn is_in_memory(&self, from: i64) -> bool {
+        from > self.current.memory.floor().main
     }
 
     fn bytes(&self) -> u64 {
@@ -221,36 +214,5 @@ impl ValueStore for DataValues {
 
     fn waiting_bytes(&self) -> usize {
         self.pending_bytes
-    }
-}
-
-/// Reads pages of the history from the file, on any thread.
-pub struct HistoryReader {
-    file: DataFile,
-}
-
-impl Clone for HistoryReader {
-    fn clone(&self) -> HistoryReader {
-        HistoryReader { file: self.file.clone() }
-    }
-}
-
-impl HistoryReader {
-    /// Reads the retained changes from `request.from` until `request.upto`, the budget or the last
-    /// durable revision is reached. The page always covers the first revision. Used only when
-    /// [`ValueStore::page`] misses memory.
-    pub fn read(&self, request: PageRequest) -> Result<Page, DataError> {
-        let view = self.file.view()?;
-        let (_, head) = view.head()?;
-        let upto = request.upto.min(head.revision).max(request.from);
-        let mut rows = view.rows(Revision::new(request.from, 0), Revision::new(upto, i64::MAX))?;
-        let changes =
-            std::iter::from_fn(|| {
-                let next = view.next(&mut rows)?;
-                Some(next.and_then(|(revision, row)| {
-                    Ok((revision, view.decode(revision, row.value())?))
-                }))
-            });
-        Page::from_changes(PageRequest { upto, ..request }, changes)
     }
 }

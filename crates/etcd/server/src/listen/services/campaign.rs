@@ -16,6 +16,7 @@
 
 mod guard;
 
+use super::large_revision::LargeRevisionReader;
 use crate::listen::access::OngoingAccess;
 use crate::listen::caller::{CallerContext, CallerIdentity};
 use crate::listen::context::{known_error, unexpected_response};
@@ -312,6 +313,9 @@ pub(super) struct LocalWatch {
     responses: VecDeque<WatchResponse>,
     /// Events received but not yet consumed.
     events: VecDeque<Arc<WatchEvent>>,
+    /// The large revision whose events follow `events`.
+    large_revision: Option<Box<LargeRevisionReader>>,
+    ctx: CallerContext,
 }
 
 impl LocalWatch {
@@ -338,6 +342,8 @@ impl LocalWatch {
             receiver,
             responses: VecDeque::new(),
             events: VecDeque::new(),
+            large_revision: None,
+            ctx: ctx.clone(),
         })
     }
 
@@ -347,6 +353,12 @@ impl LocalWatch {
                 return Ok(event);
             }
 
+            self.large_revision.take_if(|reader| reader.is_done());
+            if let Some(reader) = &mut self.large_revision {
+                self.events = Box::pin(reader.read(&self.ctx)).await.map_err(step_error)?.into();
+                continue;
+            }
+
             let Some(response) = self.responses.pop_front() else {
                 match self.receiver.recv().await {
                     Some(MessageToWatchStream::Notifications(responses)) => {
@@ -354,6 +366,11 @@ impl LocalWatch {
                     }
                     Some(MessageToWatchStream::Response(response)) => {
                         self.responses.extend(response)
+                    }
+                    Some(MessageToWatchStream::LargeRevision(response, view)) => {
+                        self.large_revision =
+                            LargeRevisionReader::new(&response, view).map(Box::new);
+                        self.responses.push_back(response);
                     }
                     Some(MessageToWatchStream::End(reason)) => {
                         return Err(step_error(known_error(reason)));
@@ -365,7 +382,7 @@ impl LocalWatch {
 
             self.handle.report_consumed(self.id, response.weight());
             match response.payload {
-                WatchPayload::Events { events, .. } => self.events.extend(events),
+                WatchPayload::Events { events, .. } => self.events.extend(events.iter().cloned()),
                 WatchPayload::Compacted { .. } => {
                     return Err(unknown(KnownError::Compacted.text()));
                 }
@@ -375,7 +392,9 @@ impl LocalWatch {
                 WatchPayload::Rejected(_) | WatchPayload::Canceled => {
                     return Err(unknown(KnownError::WatchCanceled.text()));
                 }
-                WatchPayload::Created | WatchPayload::Progress => {}
+                WatchPayload::Created
+                | WatchPayload::Progress
+                | WatchPayload::LargeRevision { .. } => {}
             }
         }
     }

@@ -27,7 +27,7 @@ pub(super) fn require_leader<T>(
 }
 
 /// Waits until the member has been leaderless for longer than the grace period.
-async fn leaderless_timeout(status: SharedStatus, election_timeout: Duration) {
+pub(super) async fn leaderless_timeout(status: SharedStatus, election_timeout: Duration) {
     let mut leadership = status.leadership();
     loop {
         let current =

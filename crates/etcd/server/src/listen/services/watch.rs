@@ -5,8 +5,8 @@
 //! backpressure: if a client stops reading, its requests are not read either, and the stream
 //! stalls.
 //!
-//! At a memory limit, a new watcher or a large response waits. Clients treat a canceled watcher as
-//! final.
+//! A response is encoded in small pieces, so it never waits for memory, or for the unread streams of
+//! its connection. At a memory limit, a new watcher waits. Clients treat a canceled watcher as final.
 //!
 //! A watcher whose user loses the permission is canceled. If the login ends instead, or auth is
 //! enabled, the stream ends with Unavailable, so that a client with valid credentials authenticates
@@ -15,31 +15,37 @@
 mod watchers;
 
 use super::campaign::watch_for;
-use super::leaderless::require_leader;
+use super::large_revision::{LargeRevisionEncoder, LargeRevisionReader};
+use super::leaderless::leaderless_timeout;
 use super::methods::message_bytes_max;
 use super::response_stream::BATCH_BYTES;
 use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::{ClientServiceContext, known_error};
+use crate::listen::limits::SMALL_MESSAGE_BYTES;
 use crate::listen::limits::retry::{Backoff, wait_for_capacity};
 use crate::metrics::{WatchSendKind, WatchSender};
-use crate::shared::watch::{MessageToWatchStream, WatchCommand, WatchHandle, count_events};
+use crate::shared::watch::{
+    MessageToWatchStream, RetainedView, WatchCommand, WatchHandle, count_events,
+};
 use etcd_member::{TokenGrace, WatchStreamRequest};
 use etcd_wire::error::KnownError;
 use etcd_wire::grpc::server::CallHandler;
 use etcd_wire::grpc::{FramedMessages, Message, Streaming};
 use etcd_wire::pb::etcdserverpb as pb;
 use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
-use etcd_wire::watch::{fragments, frame_responses, watch_request, watch_response};
-use futures_util::{StreamExt, stream};
+use etcd_wire::watch::{EventMessage, ResponseEncoder, response_head, watch_request};
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use keyspace::{
     AuthError, StreamId, WatchPayload, WatchRejection, WatchResponse, WatchServerSettings,
 };
 use std::collections::VecDeque;
 use std::ops::RangeBounds;
 use std::pin::Pin;
+use std::slice;
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Instant;
 use tokio::sync::mpsc;
 use tonic::codegen::BoxStream;
@@ -109,6 +115,8 @@ impl WatchService {
         let client =
             *request.extensions().get().expect("the dispatcher attaches the client's address");
         let access = OngoingAccess::new(&ctx);
+        let leaderless_timeout = needs_leader
+            .then(|| leaderless_timeout(ctx.status.clone(), ctx.config.election_timeout).boxed());
         let watch_stream = WatchStream {
             sender: ctx.metrics.watches.senders.register(client),
             id,
@@ -120,7 +128,9 @@ impl WatchService {
             access_changes: access.changes(),
             access,
             unsent: Vec::new().into_iter(),
-            fragments: None,
+            view: None,
+            unfinished: None,
+            leaderless_timeout,
             sending: None,
             unreported_weight: 0,
             report_threshold: WatchServerSettings::default().buffer_bytes_min / 4,
@@ -128,12 +138,7 @@ impl WatchService {
             handle: ctx.watches.clone(),
             ctx,
         };
-
-        Ok(Response::new(if needs_leader {
-            require_leader(&self.0, watch_stream)
-        } else {
-            Box::pin(watch_stream)
-        }))
+        Ok(Response::new(Box::pin(watch_stream)))
     }
 }
 
@@ -145,7 +150,7 @@ struct WatchStream {
     requests: Option<Streaming<pb::WatchRequest>>,
     /// A create request whose watcher does not fit yet, and a request that must follow it.
     waiting: VecDeque<WatchStreamRequest>,
-    /// Set while a request or a response waits for memory.
+    /// Set while a request waits for memory.
     backoff: Option<Backoff>,
     responses: mpsc::UnboundedReceiver<MessageToWatchStream>,
     watchers: StreamWatchers,
@@ -154,8 +159,12 @@ struct WatchStream {
     access_changes: stream::BoxStream<'static, ()>,
     /// Responses taken from `responses` and not yet encoded.
     unsent: std::vec::IntoIter<WatchResponse>,
-    /// The remaining fragments of a split response.
-    fragments: Option<Box<dyn Iterator<Item = pb::WatchResponse> + Send>>,
+    /// The view for the large revision in `unsent`.
+    view: Option<RetainedView>,
+    /// The response that is partly sent, with its weight.
+    unfinished: Option<(Box<Unfinished>, usize)>,
+    /// Present if the client requires a leader.
+    leaderless_timeout: Option<BoxFuture<'static, ()>>,
     /// The last responses and their start time. They count as sent when the transport polls for
     /// more.
     sending: Option<(WatchSendKind, Instant)>,
@@ -166,6 +175,12 @@ struct WatchStream {
     ended: bool,
     handle: WatchHandle,
     ctx: CallerContext,
+}
+
+/// The rest of a response.
+enum Unfinished {
+    InMemory(ResponseEncoder),
+    Large(BoxStream<Vec<u8>>),
 }
 
 impl WatchStream {
@@ -239,69 +254,123 @@ impl WatchStream {
         }
     }
 
-    /// Encodes a run of unsent event responses, or one other response. Of a fragmented response,
-    /// returns the first fragment and queues the rest.
-    fn encode_unsent(&mut self) -> Option<FramedMessages> {
-        let unsent = self.unsent.as_slice();
-        let mut weight = 0;
-        let first = unsent.first()?;
-        let run = unsent.iter().take_while(|response| {
-            weight += response.weight();
-            weight <= BATCH_BYTES
-                && matches!(response.payload, WatchPayload::Events { .. })
-                && !may_fragment(response)
-        });
-        let count = run.count().max(1);
-        let responses = &unsent[..count];
+    /// Encodes a run of unsent event responses, or one other response. The last one may stay
+    /// unfinished.
+    fn encode_unsent(&mut self, first: &WatchResponse) -> Vec<u8> {
+        let header = self.ctx.header();
+        let fragment_limit = message_bytes_max(self.ctx.config.max_request_bytes);
+        if let Some(encoder) = ResponseEncoder::new(header, first, fragment_limit) {
+            return self.encode_events(first, encoder, fragment_limit);
+        }
 
-        let events = count_events(responses);
-        let kind = match first.payload {
-            WatchPayload::Events { .. } => WatchSendKind::Events { responses: count, events },
-            WatchPayload::Progress => WatchSendKind::Progress,
-            _ => WatchSendKind::Control,
-        };
+        if let Some(reader) =
+            self.view.take().and_then(|view| LargeRevisionReader::new(first, view))
+        {
+            let empty = EventMessage::new(header, first, fragment_limit);
+            let state = (LargeRevisionEncoder::new(reader, empty), self.ctx.clone());
+            let pieces = stream::try_unfold(
+                state,
+                async |(mut encoder, ctx): (LargeRevisionEncoder, CallerContext)| {
+                    let piece = encoder.next_piece(&ctx).await?;
+                    Ok::<_, Status>(piece.map(|piece| (piece, (encoder, ctx))))
+                },
+            );
+            self.unfinished = Some((Box::new(Unfinished::Large(Box::pin(pieces))), first.weight()));
+            return Vec::new();
+        }
+
+        let is_progress = first.payload == WatchPayload::Progress;
+        let kind = if is_progress { WatchSendKind::Progress } else { WatchSendKind::Control };
         self.sending = Some((kind, Instant::now()));
-        self.ctx.metrics.watches.sent(events);
-        let is_denied = self.watchers.remove_if_ended(first);
+        self.report_consumed(first.weight());
+        let mut message = response_head(header, first);
+        if self.watchers.remove_if_ended(first) {
+            WatchRejection::Auth(AuthError::PermissionDenied)
+                .reason()
+                .clone_into(&mut message.cancel_reason);
+        }
+        message.framed()
+    }
 
-        self.unreported_weight += responses.iter().map(WatchResponse::weight).sum::<usize>();
+    /// Encodes `first`, and the event responses that follow it, up to the size of a batch.
+    fn encode_events(
+        &mut self,
+        first: &WatchResponse,
+        mut encoder: ResponseEncoder,
+        fragment_limit: usize,
+    ) -> Vec<u8> {
+        let header = self.ctx.header();
+        let mut weight = first.weight();
+        let mut responses = 1;
+        let mut events = count_events(slice::from_ref(first));
+        let mut bytes =
+            Vec::with_capacity((weight * (1 + self.unsent.len())).min(SMALL_MESSAGE_BYTES));
+        loop {
+            if !encoder.write(&mut bytes, BATCH_BYTES) {
+                self.unfinished = Some((Box::new(Unfinished::InMemory(encoder)), weight));
+                break;
+            }
+            self.report_consumed(weight);
+
+            let next = self.unsent.as_slice().first().filter(|_| bytes.len() < BATCH_BYTES);
+            let Some(next) = next else { break };
+            let Some(next_encoder) = ResponseEncoder::new(header, next, fragment_limit) else {
+                break;
+            };
+            encoder = next_encoder;
+            weight = next.weight();
+            responses += 1;
+            events += count_events(slice::from_ref(next));
+            self.unsent.next();
+        }
+
+        self.sending = Some((WatchSendKind::Events { responses, events }, Instant::now()));
+        self.ctx.metrics.watches.sent(events);
+        bytes
+    }
+
+    /// The next piece of the unfinished response, or `None` if there is none.
+    fn poll_unfinished(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Vec<u8>, Status>>> {
+        let Some((unfinished, weight)) = &mut self.unfinished else { return Poll::Ready(None) };
+        let weight = *weight;
+        let (piece, is_complete) = match &mut **unfinished {
+            Unfinished::InMemory(encoder) => {
+                let mut piece = Vec::with_capacity(SMALL_MESSAGE_BYTES);
+                let is_complete = encoder.write(&mut piece, BATCH_BYTES);
+                (Some(Ok(piece)), is_complete)
+            }
+            Unfinished::Large(pieces) => {
+                let piece = ready!(pieces.poll_next_unpin(cx));
+                let is_complete = piece.is_none();
+                (piece, is_complete)
+            }
+        };
+
+        // The events stay in memory until now, so they keep their part of the stream's buffer.
+        if is_complete {
+            self.unfinished = None;
+            self.report_consumed(weight);
+        }
+        Poll::Ready(piece)
+    }
+
+    fn report_consumed(&mut self, weight: usize) {
+        self.unreported_weight += weight;
         if self.unreported_weight >= self.report_threshold {
             self.handle.report_consumed(self.id, std::mem::take(&mut self.unreported_weight));
         }
-
-        let bytes = if may_fragment(first) {
-            let limit = message_bytes_max(self.ctx.config.max_request_bytes);
-            let fragments = self
-                .fragments
-                .insert(Box::new(fragments(watch_response(self.ctx.header(), first), limit)));
-            fragments.next().expect("a response has at least one fragment").framed()
-        } else if is_denied {
-            let cancel_reason =
-                WatchRejection::Auth(AuthError::PermissionDenied).reason().to_owned();
-            pb::WatchResponse { cancel_reason, ..watch_response(self.ctx.header(), first) }.framed()
-        } else {
-            frame_responses(self.ctx.header(), responses)
-        };
-
-        if count == unsent.len() {
-            // An idle stream must not keep the vector.
-            self.unsent = Vec::new().into_iter();
-        } else {
-            self.unsent.nth(count - 1);
-        }
-        Some(FramedMessages(bytes))
     }
 
     /// Polls the stream again after a change of users or roles, and later if it waits for memory.
-    fn park<T>(&mut self, cx: &mut Context<'_>, has_waiting_response: bool) -> Poll<T> {
+    fn park<T>(&mut self, cx: &mut Context<'_>) -> Poll<T> {
         if self.access_changes.poll_next_unpin(cx) == Poll::Ready(Some(())) {
             cx.waker().wake_by_ref();
         }
 
-        if has_waiting_response || !self.waiting.is_empty() {
-            self.backoff.get_or_insert_default().schedule(cx);
-        } else {
+        if self.waiting.is_empty() {
             self.backoff = None;
+        } else {
+            self.backoff.get_or_insert_default().schedule(cx);
         }
         Poll::Pending
     }
@@ -331,15 +400,24 @@ impl WatchStream {
             return Poll::Ready(None);
         }
 
-        if let Some(fragment) = self.fragments.as_mut().and_then(Iterator::next) {
-            return Poll::Ready(Some(Ok(FramedMessages(fragment.framed()))));
-        }
-        self.fragments = None;
-        if let Some((kind, started)) = self.sending.take() {
-            self.ctx.metrics.watches.record_send(kind, started.elapsed());
-        }
-
         loop {
+            // Nothing may interrupt a message, not even the stream's status.
+            match ready!(self.poll_unfinished(cx)) {
+                Some(Ok(piece)) => return Poll::Ready(Some(Ok(FramedMessages(piece)))),
+                Some(Err(status)) => return self.end(status),
+                None => {}
+            }
+            if let Some((kind, started)) = self.sending.take() {
+                self.ctx.metrics.watches.record_send(kind, started.elapsed());
+            }
+
+            if self
+                .leaderless_timeout
+                .as_mut()
+                .is_some_and(|timeout| timeout.poll_unpin(cx).is_ready())
+            {
+                return self.end(known_error(KnownError::NoLeader));
+            }
             if let Err(status) = self.forward_requests(cx) {
                 return self.end(status);
             }
@@ -353,22 +431,25 @@ impl WatchStream {
                 self.drop_withheld();
             }
 
-            if self
-                .unsent
-                .as_slice()
-                .first()
-                .is_some_and(|response| !self.ctx.budgets.may_stream(response.weight()))
-            {
-                return self.park(cx, true);
+            if let Some(first) = self.unsent.next() {
+                let bytes = self.encode_unsent(&first);
+                if bytes.is_empty() {
+                    continue;
+                }
+                return Poll::Ready(Some(Ok(FramedMessages(bytes))));
             }
-            if let Some(messages) = self.encode_unsent() {
-                return Poll::Ready(Some(Ok(messages)));
-            }
+            // An idle stream must not keep the vector, or the view of a withheld response.
+            self.unsent = Vec::new().into_iter();
+            self.view = None;
 
             match self.responses.poll_recv(cx) {
-                Poll::Pending => return self.park(cx, false),
+                Poll::Pending => return self.park(cx),
                 Poll::Ready(Some(MessageToWatchStream::Notifications(responses))) => {
                     self.unsent = responses.into_iter()
+                }
+                Poll::Ready(Some(MessageToWatchStream::LargeRevision(response, view))) => {
+                    self.unsent = vec![response].into_iter();
+                    self.view = Some(view);
                 }
                 Poll::Ready(Some(MessageToWatchStream::Response(reply))) => {
                     // The permissions may have changed since the member created the watcher.
@@ -411,10 +492,6 @@ fn may_overtake(request: &WatchStreamRequest, earlier: &WatchStreamRequest) -> b
         }
         _ => false,
     }
-}
-
-fn may_fragment(response: &WatchResponse) -> bool {
-    matches!(&response.payload, WatchPayload::Events { events, fragment: true, .. } if events.len() > 1)
 }
 
 /// Maps an error on the request stream to the call's final status.

@@ -12,6 +12,7 @@
 //! Errors have the fields of both grpc-gateway v1 (etcd 3.5) and v2 (etcd 3.6), because JSON
 //! clients do not report their version.
 
+mod messages;
 mod requests;
 mod responses;
 pub(super) mod websocket;
@@ -34,6 +35,7 @@ use hyper::header::{
     ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
 };
 use hyper::{Method, Request, Response, StatusCode};
+use messages::MessageReader;
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
 use std::sync::Arc;
@@ -135,10 +137,11 @@ async fn call(
     drop((permit, reservation));
     let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
     let response = async {
-        let mut responses = services.streaming(method, request, ctx, client).await?;
+        let mut messages =
+            MessageReader::new(services.streaming(method, request, ctx, client).await?);
         // An error before the first message sets the HTTP status.
-        let first = responses.next().await?;
-        Ok(json(Body::new(lines(first, responses, slot, types.output, deadline, ctx.clone()))))
+        let first = messages.next(&ctx.budgets).await?;
+        Ok(json(Body::new(lines(first, messages, slot, types.output, deadline, ctx.clone()))))
     };
     Ok(response.await.unwrap_or_else(|status: Status| stream_failure(&status)))
 }

@@ -201,6 +201,8 @@ fn watch_options() -> WatchServerSettings {
         buffer_bytes_min: 1_000,
         buffer_bytes_total: 6_000,
         page_bytes: 1_000,
+        // Large revisions are read by the server crate, which is not simulated.
+        revision_bytes_max: usize::MAX,
     }
 }
 
@@ -596,7 +598,7 @@ impl EtcdWorld {
             EtcdEvent::ReadPage { member, incarnation, file, request }
                 if self.is_running(member, incarnation) =>
             {
-                self.read_page(member, file, request)
+                self.read_page(member, file, &request)
             }
             EtcdEvent::SupplyPage { member, incarnation, file, page }
                 if self.is_running(member, incarnation) =>
@@ -662,20 +664,16 @@ impl EtcdWorld {
         self.clients.rng.between(Duration::from_micros(20), max)
     }
 
-    fn read_page(&mut self, member: usize, file: DataFileId, request: PageRequest) {
-        match self.process(member).replica.machine().inner.values().history_reader().read(request) {
-            Ok(page) => {
-                self.clients.keyspace_checker.borrow_mut().count("pages read");
-                let incarnation = self.members[member].incarnation;
-                let delay = self.read_latency(20);
-                self.clients.schedule(
-                    &mut self.time,
-                    delay,
-                    EtcdEvent::SupplyPage { member, incarnation, file, page },
-                );
-            }
-            Err(error) => store::storage_failed(self, member, &failure(error)),
-        }
+    fn read_page(&mut self, member: usize, file: DataFileId, request: &PageRequest) {
+        let page = request.read(&self.process(member).replica.machine().inner.read_view());
+        self.clients.keyspace_checker.borrow_mut().count("pages read");
+        let incarnation = self.members[member].incarnation;
+        let delay = self.read_latency(20);
+        self.clients.schedule(
+            &mut self.time,
+            delay,
+            EtcdEvent::SupplyPage { member, incarnation, file, page },
+        );
     }
 
     fn on_page_read(&mut self, member: usize, file: DataFileId, page: Page) {

@@ -391,6 +391,7 @@ impl EtcdClientsAndServers {
             WatchPayload::Events { events, .. } => {
                 self.on_events(checker, client, index, revision, &events)
             }
+            WatchPayload::LargeRevision { .. } => unreachable!("revisions have no size limit"),
             WatchPayload::Progress => self.on_progress(checker, client, index, revision),
         }
     }

@@ -29,12 +29,13 @@ impl CallObserver<'_> {
         }
     }
 
-    /// Counts the bytes of a subscription's responses toward the key of the first event.
-    pub(in super::super) fn count_stream_responses(&self, batch: &[u8]) {
-        if let Some(sampled) = self.ctx.usage.sample(Instant::now(), batch.len()) {
+    /// Counts the `bytes` of a subscription's responses toward the key of the first event. `batch`
+    /// has their start.
+    pub(in super::super) fn count_stream_responses(&self, batch: &[u8], bytes: usize) {
+        if let Some(sampled) = self.ctx.usage.sample(Instant::now(), bytes) {
             let first =
-                batch.split_first_chunk::<PREFIX_BYTES>().and_then(|(&[_, length @ ..], rest)| {
-                    rest.get(..u32::from_be_bytes(length) as usize)
+                batch.split_first_chunk::<PREFIX_BYTES>().map(|(&[_, length @ ..], rest)| {
+                    &rest[..rest.len().min(u32::from_be_bytes(length) as usize)]
                 });
             self.record_sample(
                 sampled,
@@ -77,12 +78,13 @@ pub(super) fn request_key<'a>(method_path: &str, message: &'a [u8]) -> &'a [u8] 
 }
 
 fn nested_field<'a>(message: &'a [u8], numbers: &[u32]) -> Option<&'a [u8]> {
-    numbers.iter().try_fold(message, |mut rest, &wanted| {
+    numbers.iter().zip(1..).try_fold(message, |mut rest, (&wanted, depth)| {
         for _ in 0..FIELDS_MAX {
             match decode_key(&mut rest).ok()? {
                 (number, WireType::LengthDelimited) if number == wanted => {
                     let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
-                    return rest.get(..length);
+                    // An enclosing message may continue in the next batch.
+                    return rest.get(..length).or((depth < numbers.len()).then_some(rest));
                 }
                 (_, WireType::StartGroup) => break,
                 (number, wire_type) => {

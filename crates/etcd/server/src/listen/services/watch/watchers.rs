@@ -109,7 +109,9 @@ impl StreamWatchers {
     /// has received its events.
     pub(super) fn withholds(&self, response: &WatchResponse) -> bool {
         match response.payload {
-            WatchPayload::Events { .. } => self.denied.contains(&response.watch_id),
+            WatchPayload::Events { .. } | WatchPayload::LargeRevision { .. } => {
+                self.denied.contains(&response.watch_id)
+            }
             WatchPayload::Progress => self.has_denied(),
             _ => false,
         }

@@ -1,10 +1,10 @@
 //! Writes the gateway's responses and errors.
 
+use super::messages::{MessagePart, MessageReader};
 use super::{JSON, to_json};
 use crate::listen::context::ClientServiceContext;
 use crate::listen::reads::streamed::{ChunkSink, StreamedResponse};
 use crate::listen::services::observer::CallObserver;
-use crate::listen::services::response_stream::ResponseStream;
 use crate::listen::transport::deadline::Deadline;
 use bytes::Bytes;
 use etcd_wire::json;
@@ -62,37 +62,54 @@ pub(super) fn streamed_body(
 
 /// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
-    first: Option<Bytes>,
-    responses: ResponseStream,
+    first: Option<MessagePart>,
+    messages: MessageReader,
     slot: OwnedSemaphorePermit,
     kind: &'static MessageType,
     deadline: Deadline,
     ctx: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
-    StreamBody::new(stream::unfold(Some((first, responses, slot)), move |state| {
+    StreamBody::new(stream::unfold(Some((first, messages, slot, false)), move |state| {
         let ctx = ctx.clone();
         async move {
-            let (first, mut responses, slot) = state?;
+            let (first, mut messages, slot, is_within_line) = state?;
             let next = match first {
                 Some(first) => Ok(Some(first)),
-                None => deadline.limit(responses.next()).await,
+                None => deadline.limit(messages.next(&ctx.budgets)).await,
             };
-            let text = match next {
-                Ok(Some(message)) => to_json(kind, message).await.map(Some),
-                Ok(None) => Ok(None),
+            let text = match next.transpose()? {
+                Ok(part) => part_of_line(kind, part).await,
                 Err(status) => Err(status),
             };
 
-            let (line, rest) = match text {
-                Ok(Some(text)) => {
-                    (format!("{{\"result\":{text}}}\n"), Some((None, responses, slot)))
+            let (text, rest) = match text {
+                Ok(text) => {
+                    let is_within_line = !text.ends_with('\n');
+                    (text, Some((None, messages, slot, is_within_line)))
                 }
-                Ok(None) => return None,
+                Err(status) if is_within_line => {
+                    (format!("\n{}", stream_error_line(&status)), None)
+                }
                 Err(status) => (stream_error_line(&status), None),
             };
-            Some((Ok(Frame::data(ctx.budgets.text(line))), rest))
+            Some((Ok(Frame::data(ctx.budgets.text(text))), rest))
         }
     }))
+}
+
+/// The text of a message, or of a part. Parts are joined within their last field, a list.
+async fn part_of_line(kind: &'static MessageType, part: MessagePart) -> Result<String, Status> {
+    let json = to_json(kind, part.bytes).await?;
+    let (start, text) = if part.is_first {
+        ("{\"result\":", &json[..])
+    } else {
+        (",", json.split_once('[').expect("a later part has only a list").1)
+    };
+    Ok(if part.is_last {
+        [start, text, "}\n"].concat()
+    } else {
+        [start, text.strip_suffix("]}").expect("a part ends with a list")].concat()
+    })
 }
 
 /// The JSON error of a failed call. The message appears in two fields, for clients of both formats.
