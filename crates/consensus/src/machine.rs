@@ -149,6 +149,10 @@ pub trait StateMachine: Sized {
         DetachedSnapshot::new(chunks.into_iter())
     }
 
+    /// Announces whether a client awaits the response to the next command. If none does, the state
+    /// machine may skip work that only the response needs. The state must not depend on this.
+    fn set_response_awaited(&mut self, _is_awaited: bool) {}
+
     /// Incremental version of [`StateMachine::apply`], so that a command whose cost grows with the
     /// data does not block other work. If it returns `None`, the caller interleaves
     /// [`StateMachine::continue_apply`] with other work until the command completes.

@@ -108,6 +108,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             observer.on_begin(&self.machine, entry, id, &command);
         }
 
+        let is_awaited = id.is_some_and(|id| self.writes.pending.submission(id).is_some());
+        self.machine.set_response_awaited(is_awaited);
         let mut running = RunningCommand { id, position: entry.position, events: Vec::new() };
         match self.machine.begin_apply(entry.position, command, &mut running.events) {
             Some(response) => self.finish(running, response, effects),

@@ -1,4 +1,4 @@
-//! Applies commands. A command that deletes or reads many keys is applied in steps, interleaved
+//! Applies commands. A command that compares or changes many keys is applied in steps, interleaved
 //! with other work.
 //!
 //! All deletes in one iteration of the member's loop share one step's budget, so a burst of small
@@ -7,14 +7,14 @@
 //! command. The exception is listing a lease's keys: as in etcd, they are detached one by one.
 //!
 //! A step deletes a few thousand keys. Until the last step, serializable reads see the previous
-//! revision and linearizable reads wait. Large reads within a command are left to the member that
+//! revision and linearizable reads wait. The reads within a command are left to the member that
 //! has its client (`deferred`).
 
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
     Caller, Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, KeyspaceResponse,
-    KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, Revision, ValueStore,
+    KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Revision, ValueStore,
 };
 use consensus::{Instant, Position};
 
@@ -36,6 +36,7 @@ pub(crate) struct UnfinishedCommand {
 /// The work that remains for a command after its first step.
 enum RemainingWork {
     Done(KeyspaceResponse),
+    Put(PutRequest),
     DeleteRange(DeleteRangeRequest, DeletionProgress),
     Txn(TxnCursor),
     /// Revoke the lease with this id.
@@ -63,7 +64,7 @@ impl<V: ValueStore> Keyspace<V> {
         command: Command,
     ) -> Option<KeyspaceResult> {
         self.assert_can_apply(position);
-        self.inline_read_keys_left = self.inline_read_keys_max;
+        self.inline_read_bytes_left = self.inline_read_bytes_max;
         let (release, command) = match command {
             Command::AsRelease(release, command) => (Some(release), *command),
             command => (None, command),
@@ -109,15 +110,16 @@ impl<V: ValueStore> Keyspace<V> {
         let mut write = WriteInProgress::resume(self, at);
         let response = match &mut work {
             RemainingWork::Done(_) => unreachable!("completed commands are not resumed"),
-            RemainingWork::DeleteRange(request, progress) => {
-                write.delete_range(request, progress).map(|(response, read)| {
-                    KeyspaceResponse::DeleteRange(response).with_deferred([read].into())
-                })
-            }
+            RemainingWork::Put(request) => write
+                .put(request)
+                .map(|(result, read)| Ok(KeyspaceResponse::Put(result).with_read(read))),
+            RemainingWork::DeleteRange(request, progress) => write
+                .delete_range(request, progress)
+                .map(|(result, read)| Ok(KeyspaceResponse::DeleteRange(result).with_read(read))),
             RemainingWork::Txn(cursor) => write.txn(cursor),
             RemainingWork::Revoke(id) => write
                 .delete_lease_keys(*id)
-                .then(|| KeyspaceResponse::LeaseRevoke { revision: write.revision() }),
+                .then(|| Ok(KeyspaceResponse::LeaseRevoke { revision: write.revision() })),
         };
         let Some(response) = response else {
             let at = write.at();
@@ -131,7 +133,7 @@ impl<V: ValueStore> Keyspace<V> {
         }
         self.applied = position;
         self.expiry.extend_all(self.expiry.now().since(started_at));
-        Some(Ok(response))
+        Some(response)
     }
 
     fn execute(
@@ -158,15 +160,22 @@ impl<V: ValueStore> Keyspace<V> {
             Command::Put(request) => {
                 self.check_put(&request)?;
                 let mut write = WriteInProgress::begin(self);
-                let response = write.put(&request);
+                let Some((result, read)) = write.put(&request) else {
+                    return Ok(RemainingWork::Put(request));
+                };
                 write.finish();
-                KeyspaceResponse::Put(response)
+                KeyspaceResponse::Put(result).with_read(read)
             }
             Command::DeleteRange(request) => {
                 return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default()));
             }
-            Command::Txn(request) => return self.plan_txn(request).map(RemainingWork::Txn),
-            Command::Range(request) => KeyspaceResponse::Range(self.view().range(&request)?),
+            Command::Txn(request) => return Ok(RemainingWork::Txn(self.begin_txn(request))),
+            Command::Range(request) => {
+                self.view().check_outside_gaps(&request)?;
+                self.view().revision_to_read(request.revision)?;
+                let (result, read) = WriteInProgress::begin(self).read(&request);
+                KeyspaceResponse::Range(result).with_read(read)
+            }
             Command::Compact(request) => {
                 self.compact(request)?;
                 KeyspaceResponse::Compact { revision: self.revision }
@@ -221,7 +230,8 @@ impl<V: ValueStore> Keyspace<V> {
                 KeyspaceResponse::Done
             }
             Command::Auth(request) => {
-                let response = self.auth.apply(position, release, request)?;
+                let response =
+                    self.auth.apply(position, release, request, self.is_response_awaited)?;
                 KeyspaceResponse::Auth { revision: self.revision, response }
             }
             Command::AsUser(..) | Command::AsRelease(..) => {

@@ -115,9 +115,13 @@ impl AuthStoreAndEvents {
         position: Position,
         release: Option<GoRelease>,
         request: AuthRequest,
+        is_awaited: bool,
     ) -> Result<AuthResponse, AuthError> {
+        // Requests that change nothing precede `Arc::make_mut`, which may copy the store.
+        if let Some(response) = self.store.read(&request, is_awaited)? {
+            return Ok(response);
+        }
         if let AuthRequest::Authenticate { user, token } = request {
-            // Handled before `Arc::make_mut`, to avoid copying a store that does not change.
             self.store.check_login(&user)?;
             self.events.record_login(position, LoginEvent::TokenIssued { user, token });
             // A token's suffix is the member's applied index when the token was issued.
@@ -138,10 +142,12 @@ impl AuthStoreAndEvents {
                 }
                 Ok(AuthResponse::Done)
             }
-            AuthRequest::Status => {
-                Ok(AuthResponse::Status { enabled: store.is_enabled(), revision: store.revision })
-            }
-            AuthRequest::Authenticate { .. } => unreachable!("handled above"),
+            AuthRequest::Status
+            | AuthRequest::Authenticate { .. }
+            | AuthRequest::UserGet { .. }
+            | AuthRequest::UserList
+            | AuthRequest::RoleGet { .. }
+            | AuthRequest::RoleList => unreachable!("handled above"),
             AuthRequest::UserAdd { name, password, no_password } => {
                 store.add_user(name, password, no_password)
             }
@@ -157,18 +163,8 @@ impl AuthStoreAndEvents {
             }
             AuthRequest::UserGrantRole { user, role } => store.grant_role(&user, role),
             AuthRequest::UserRevokeRole { user, role } => store.revoke_role(&user, &role),
-            AuthRequest::UserGet { name } => {
-                let user = store.users.get(&name).ok_or(AuthError::UserNotFound)?;
-                Ok(AuthResponse::Names(user.roles.clone()))
-            }
-            AuthRequest::UserList => Ok(AuthResponse::Names(store.users.keys().cloned().collect())),
             AuthRequest::RoleAdd { name } => store.add_role(name),
             AuthRequest::RoleDelete { name } => store.delete_role(&name),
-            AuthRequest::RoleGet { name } => {
-                let role = store.roles.get(&name).ok_or(AuthError::RoleNotFound)?;
-                Ok(AuthResponse::Permissions(role.permissions().to_vec()))
-            }
-            AuthRequest::RoleList => Ok(AuthResponse::Names(store.roles.keys().cloned().collect())),
             AuthRequest::RoleGrantPermission { name, permission } => {
                 store.grant_permission(&name, permission, release)
             }
@@ -180,6 +176,34 @@ impl AuthStoreAndEvents {
 }
 
 impl AuthStore {
+    /// Serves a request that only reads, and returns `None` for any other. A list is built only if
+    /// it `is_awaited`.
+    fn read(
+        &self,
+        request: &AuthRequest,
+        is_awaited: bool,
+    ) -> Result<Option<AuthResponse>, AuthError> {
+        let limit = if is_awaited { usize::MAX } else { 0 };
+        let names = |names: &mut dyn Iterator<Item = &Bytes>| {
+            AuthResponse::Names(names.take(limit).cloned().collect())
+        };
+        Ok(Some(match request {
+            AuthRequest::Status => {
+                AuthResponse::Status { enabled: self.is_enabled(), revision: self.revision }
+            }
+            AuthRequest::UserGet { name } => {
+                names(&mut self.users.get(name).ok_or(AuthError::UserNotFound)?.roles.iter())
+            }
+            AuthRequest::UserList => names(&mut self.users.keys()),
+            AuthRequest::RoleGet { name } => {
+                let role = self.roles.get(name).ok_or(AuthError::RoleNotFound)?;
+                AuthResponse::Permissions(role.permissions().iter().take(limit).cloned().collect())
+            }
+            AuthRequest::RoleList => names(&mut self.roles.keys()),
+            _ => return Ok(None),
+        }))
+    }
+
     fn bump_revision(&mut self) {
         self.revision = self.revision.saturating_add(1);
     }

@@ -107,8 +107,12 @@ impl<'a> DeletedSpans<'a> {
         self.spans.insert(start, end);
     }
 
-    fn union(&mut self, other: DeletedSpans<'a>) {
-        self.single.extend(other.single);
+    /// Like [`union`], it moves the smaller set.
+    fn union(&mut self, mut other: DeletedSpans<'a>) {
+        union(&mut self.single, other.single);
+        if self.spans.len() < other.spans.len() {
+            core::mem::swap(&mut self.spans, &mut other.spans);
+        }
         for (start, end) in other.spans {
             self.add_span(start, end);
         }
@@ -116,6 +120,18 @@ impl<'a> DeletedSpans<'a> {
 
     fn contains(&self, key: &[u8]) -> bool {
         self.single.contains(key) || self.span_before(key).is_some_and(|(_, end)| key < end)
+    }
+
+    /// Whether any of `keys` is deleted. Iterates over the smaller side.
+    fn intersects(&self, keys: &BTreeSet<&'a [u8]>) -> bool {
+        if keys.len() <= self.spans.len() {
+            return keys.iter().any(|key| self.contains(key));
+        }
+        !self.single.is_disjoint(keys)
+            || self
+                .spans
+                .iter()
+                .any(|(&start, &end)| keys.range::<&[u8], _>(start..end).next().is_some())
     }
 
     /// The last span that begins at or before `key`.
@@ -140,13 +156,12 @@ fn write_set(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
         let Op::Txn(txn) = op else { continue };
         let on_success = write_set(&txn.success)?;
         let on_failure = write_set(&txn.failure)?;
-        for &key in on_success.puts.iter().chain(&on_failure.puts) {
-            if changes.puts.contains(key) || changes.deletes.contains(key) {
-                return Err(KeyspaceError::DuplicateKey);
-            }
+        let mut puts = on_success.puts;
+        union(&mut puts, on_failure.puts);
+        if !changes.puts.is_disjoint(&puts) || changes.deletes.intersects(&puts) {
+            return Err(KeyspaceError::DuplicateKey);
         }
-        changes.puts.extend(on_success.puts);
-        changes.puts.extend(on_failure.puts);
+        union(&mut changes.puts, puts);
         changes.deletes.union(on_success.deletes);
         changes.deletes.union(on_failure.deletes);
     }
@@ -157,6 +172,15 @@ fn write_set(ops: &[Op]) -> Result<TxnWriteSet<'_>, KeyspaceError> {
         }
     }
     Ok(changes)
+}
+
+/// Moves the smaller set into the larger one, so that a key is not moved again at every level of
+/// nesting.
+fn union<'a>(keys: &mut BTreeSet<&'a [u8]>, mut other: BTreeSet<&'a [u8]>) {
+    if keys.len() < other.len() {
+        core::mem::swap(keys, &mut other);
+    }
+    keys.extend(other);
 }
 
 /// Rejects a put of a key covered by an earlier open-ended delete, which etcd's check misses

@@ -304,7 +304,7 @@ impl LeaseExpiryTracker {
     pub(crate) fn sorted_by_expiry(&self, ids: impl Iterator<Item = i64>) -> Vec<i64> {
         let mut ids: Vec<i64> = ids.collect();
         if let Some(timers) = &self.timers {
-            ids.sort_by_key(|id| timers.by_lease.get(id).map(|timer| timer.expires_at));
+            ids.sort_by_cached_key(|id| timers.by_lease.get(id).map(|timer| timer.expires_at));
         }
         ids
     }

@@ -101,7 +101,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.index.gaps.push(self.revision, to);
 
         let mut write = WriteInProgress::resume(self, Revision::new(to, 0));
-        write.put_value(&Bytes::new(), Bytes::new(), 0);
+        write.put_value(&Bytes::new(), Bytes::new(), 0, None);
         write.finish();
     }
 

@@ -33,8 +33,6 @@ pub(crate) struct DeletedKey<'a> {
     pub(crate) key: &'a Bytes,
     /// The revision of the tombstone.
     pub(crate) at: Revision,
-    /// The revision of the key's last put.
-    pub(crate) last_put: Revision,
     /// The lease that the key was attached to.
     pub(crate) lease: i64,
 }
@@ -59,6 +57,16 @@ impl Index {
     pub(crate) fn range(&self, range: KeyRange<'_>) -> impl Iterator<Item = &(Bytes, KeyHistory)> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         self.keys.iter_from(first).take_while(move |(key, _)| !is_past_end(key, range))
+    }
+
+    /// Like `range`, but skips long runs of keys that have not existed since revision `since`.
+    pub(crate) fn live<'a>(
+        &'a self,
+        range: KeyRange<'_>,
+        since: i64,
+    ) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
+        let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
+        self.keys.iter_live_from(first, since).take_while(move |(key, _)| !is_past_end(key, range))
     }
 
     /// The histories of `first` and all later keys, in order.
@@ -123,25 +131,23 @@ impl Index {
         mut on_deleted: impl FnMut(DeletedKey<'_>),
     ) -> (i64, Option<Bytes>) {
         let first = at.sub;
-        let next = self.walk(range, &mut |key, history, count_delta| {
-            if *budget == 0 {
-                return PruneOutcome::Incomplete;
-            }
-            *budget -= 1;
-            if history.is_alive() {
-                let last_put = history.latest().at;
-                history.push(KeyRevision::deletion(at));
-                *count_delta += LiveCount { alive: -1, since: at.main };
-                on_deleted(DeletedKey {
-                    key,
-                    at,
-                    last_put,
-                    lease: core::mem::take(&mut history.lease),
-                });
-                at.sub += 1;
-            }
-            PruneOutcome::Keep
-        });
+        let next = self.walk(
+            range,
+            matches!(range, KeyRange::Span(..)),
+            &mut |key, history, count_delta| {
+                if *budget == 0 {
+                    return PruneOutcome::Incomplete;
+                }
+                *budget -= 1;
+                if history.is_alive() {
+                    history.push(KeyRevision::deletion(at));
+                    *count_delta += LiveCount { alive: -1, since: at.main };
+                    on_deleted(DeletedKey { key, at, lease: core::mem::take(&mut history.lease) });
+                    at.sub += 1;
+                }
+                PruneOutcome::Keep
+            },
+        );
         (at.sub - first, next)
     }
 
@@ -183,7 +189,7 @@ impl Index {
     ) -> Option<Bytes> {
         // Counts need no update: a removed key has not existed since the compaction, and earlier
         // revisions are unreadable.
-        self.walk(KeyRange::Span(from, end), &mut |_, history, _| {
+        self.walk(KeyRange::Span(from, end), false, &mut |_, history, _| {
             if *budget == 0 {
                 return PruneOutcome::Incomplete;
             }
@@ -197,16 +203,24 @@ impl Index {
     }
 
     /// Calls `visit` on each history in `range`, in order. Its result keeps the key, removes it, or
-    /// stops the walk and returns the key to resume from.
+    /// stops the walk and returns the key to resume from. With `skips_deleted`, it neither visits
+    /// nor copies a leaf that has only deleted keys.
     fn walk(
         &mut self,
         range: KeyRange<'_>,
+        skips_deleted: bool,
         visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut LiveCount) -> PruneOutcome,
     ) -> Option<Bytes> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
         let mut next_leaf = None;
         let mut resume_key = None;
         loop {
+            if skips_deleted {
+                let rest = self.keys.iter_live_from(next_leaf.as_ref().unwrap_or(first), i64::MAX);
+                let mut rest = rest.take_while(|(key, _)| !is_past_end(key, range));
+                let (key, _) = rest.find(|(_, history)| history.is_alive())?;
+                next_leaf = Some(key.clone());
+            }
             next_leaf = self.keys.edit(
                 next_leaf.as_ref().unwrap_or(first),
                 |LeafMut { entries, mut at, next, count_delta, .. }| {
@@ -321,6 +335,12 @@ mod tests {
                     KeyRange::One(&first),
                 ] {
                     for at in [main, past] {
+                        let live = index.live(range, at).filter(|(_, it)| it.get(at).is_some());
+                        assert_eq!(
+                            live.count() as i64,
+                            index.count(range, at),
+                            "{range:?} at {at}"
+                        );
                         assert_eq!(
                             index.count(range, at),
                             naive_count(&index, range, at),

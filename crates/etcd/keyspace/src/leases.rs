@@ -71,9 +71,10 @@ impl Leases {
         self.leases.keys().copied()
     }
 
-    /// The keys attached to a lease, in order.
-    pub(crate) fn keys_of(&self, id: i64) -> impl Iterator<Item = &Bytes> {
-        self.leases.get(&id).into_iter().flat_map(|lease| &lease.keys)
+    /// The first key of a lease that does not precede `from`.
+    pub(crate) fn first_key(&self, id: i64, from: &[u8]) -> Option<&Bytes> {
+        let bounds = (Bound::Included(from), Bound::Unbounded);
+        self.leases.get(&id)?.keys.range::<[u8], _>(bounds).next()
     }
 
     pub(crate) fn time_to_live(&self, id: i64, with_keys: bool) -> Option<TimeToLiveResult> {

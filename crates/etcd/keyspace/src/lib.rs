@@ -35,6 +35,7 @@ mod check;
 mod checksum;
 mod cluster_version;
 mod command;
+mod compare;
 mod deferred;
 mod deterministic;
 mod error;
@@ -170,9 +171,11 @@ pub struct Keyspace<V = MemoryValues> {
     /// Remaining key budget of the current step.
     step_budget: usize,
     /// See [`Keyspace::defer_reads_above`].
-    inline_read_keys_max: usize,
-    /// The current command's remaining share of `inline_read_keys_max`.
-    inline_read_keys_left: usize,
+    inline_read_bytes_max: usize,
+    /// The current command's remaining share of `inline_read_bytes_max`.
+    inline_read_bytes_left: usize,
+    /// See [`StateMachine::set_response_awaited`].
+    is_response_awaited: bool,
     /// Pending garbage collection after a compaction.
     sweep: Option<Sweep>,
     /// The latest compaction revision whose sweep may have started. All changes from this revision
@@ -226,8 +229,9 @@ impl<V: ValueStore> Keyspace<V> {
             counts: OperationCounts::default(),
             keys_per_step: apply::KEYS_PER_STEP,
             step_budget: apply::KEYS_PER_STEP,
-            inline_read_keys_max: usize::MAX,
-            inline_read_keys_left: 0,
+            inline_read_bytes_max: usize::MAX,
+            inline_read_bytes_left: 0,
+            is_response_awaited: true,
             sweep: None,
             swept: -1,
             compaction_hash: None,
@@ -258,8 +262,9 @@ impl<V: ValueStore> Keyspace<V> {
             counts: self.counts,
             keys_per_step: self.keys_per_step,
             step_budget: self.step_budget,
-            inline_read_keys_max: self.inline_read_keys_max,
-            inline_read_keys_left: self.inline_read_keys_left,
+            inline_read_bytes_max: self.inline_read_bytes_max,
+            inline_read_bytes_left: self.inline_read_bytes_left,
+            is_response_awaited: self.is_response_awaited,
             sweep: self.sweep,
             swept: self.swept,
             compaction_hash: self.compaction_hash,
@@ -298,10 +303,10 @@ impl<V: ValueStore> Keyspace<V> {
         self.step_budget = self.keys_per_step;
     }
 
-    /// Makes a command return [`KeyspaceResponse::Deferred`] if its range reads total more than
-    /// `keys` keys.
-    pub fn defer_reads_above(&mut self, keys: usize) {
-        self.inline_read_keys_max = keys;
+    /// Makes a command return [`KeyspaceResponse::Deferred`] if its reads may total more than
+    /// `bytes`.
+    pub fn defer_reads_above(&mut self, bytes: usize) {
+        self.inline_read_bytes_max = bytes;
     }
 
     /// Enables or disables lease checkpoints. See [`LeaseFailoverSettings::checkpoints`].
@@ -317,7 +322,7 @@ impl<V: ValueStore> Keyspace<V> {
         self.learners_max = previous.learners_max;
         self.counts = previous.counts;
         self.keys_per_step = previous.keys_per_step;
-        self.inline_read_keys_max = previous.inline_read_keys_max;
+        self.inline_read_bytes_max = previous.inline_read_bytes_max;
         self.auth.inherit_from(&previous.auth);
     }
 
@@ -451,6 +456,10 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
                 None => response = self.continue_apply(events),
             }
         }
+    }
+
+    fn set_response_awaited(&mut self, is_awaited: bool) {
+        self.is_response_awaited = is_awaited;
     }
 
     fn begin_apply(

@@ -147,7 +147,7 @@ pub enum CompareOperator {
 }
 
 /// The field to compare, with its operand.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum CompareFieldAndValue {
     /// The version; 0 if the key does not exist.
     Version(i64),

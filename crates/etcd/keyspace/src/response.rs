@@ -91,7 +91,7 @@ pub enum KeyspaceResponse {
     DeleteRange(DeleteRangeResult),
     /// Response to a transaction query or command.
     Txn(TxnResult),
-    /// Response to a transaction or delete whose large reads were deferred. See
+    /// Response to a command whose reads were deferred. See
     /// [`crate::Keyspace::defer_reads_above`].
     Deferred(Box<DeferredResponse>),
     /// Response to a compaction.

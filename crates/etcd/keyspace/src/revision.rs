@@ -17,6 +17,12 @@ pub struct Revision {
 }
 
 impl Revision {
+    /// The oldest main revision that a read up to this change needs. In the middle of a
+    /// transaction, that is the previous one.
+    pub(crate) fn oldest_read(self) -> i64 {
+        if self == Revision::end_of(self.main) { self.main } else { self.main - 1 }
+    }
+
     /// Creates a revision from its components.
     pub const fn new(main: i64, sub: i64) -> Revision {
         Revision { main, sub }

@@ -44,7 +44,7 @@ pub(crate) fn sorted_batch<'a>(
     limit: usize,
     maybe_yield: fn(),
 ) -> SortedBatch<'a> {
-    let span = index.range(KeyRange::new(&request.key, &request.range_end));
+    let span = index.live(KeyRange::new(&request.key, &request.range_end), upto.oldest_read());
     let existing =
         span.inspect(|_| maybe_yield()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
     let mut keys = Vec::new();

@@ -3,183 +3,165 @@
 //! They run in the same four phases as in etcd, so that errors match and a failure has no partial
 //! effect:
 //!
-//! 1. Evaluate the comparisons at every reached level against the initial state. This determines
-//!    the execution path.
+//! 1. Evaluate the comparisons at every reached level against the initial state (`compare`). This
+//!    determines the execution path.
 //! 2. Validate all puts on the path.
 //! 3. Validate all ranges on the path: their revisions must be readable.
 //! 4. Execute the path, which can no longer fail.
+//!
+//! The first and the last phase run in steps.
 
+use crate::compare::Comparisons;
 use crate::deferred::DeferredRead;
-use crate::view::{BorrowedKeyspaceView, RangeFetch};
+use crate::view::BorrowedKeyspaceView;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
-    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Keyspace, KeyspaceError,
-    KeyspaceResponse, Op, OpResult, RangeRequest, RangeResult, ReadValues, TxnRequest, TxnResult,
-    ValueStore,
+    Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MAX_TXN_OPS, Op, OpResult,
+    RangeRequest, ReadValues, TxnRequest, TxnResult, ValueStore,
 };
-use alloc::vec::Vec;
-use core::cmp::Ordering;
+use alloc::vec::{IntoIter, Vec};
+use core::mem::take;
 
-/// The comparison results of the transaction and of each nested transaction reached, in order.
-struct TxnBranches(Vec<bool>);
-
-/// The execution state of a validated transaction.
+/// The progress of a transaction.
 pub(crate) struct TxnCursor {
-    request: TxnRequest,
-    path: TxnBranches,
-    /// The results of the completed operations.
-    results: Vec<OpResult>,
-    /// One entry per completed range or delete.
-    deferred: Vec<Option<DeferredRead>>,
-    /// Progress of the current operation, if it is a delete or a range.
+    /// The request during the first phase.
+    comparing: Option<(TxnRequest, Comparisons)>,
+    /// The outcomes of the nested transactions that have not begun.
+    path: IntoIter<bool>,
+    /// The transactions that have begun, outermost first.
+    levels: Vec<Level>,
+    /// The number of completed ranges, puts and deletes.
+    executed: usize,
+    /// Their deferred reads.
+    deferred: Vec<(usize, DeferredRead)>,
+    /// Progress of the current operation, if it is a delete.
     deletion: DeletionProgress,
-    range_fetch: Option<RangeFetch>,
+}
+
+/// The chosen branch of a transaction.
+struct Level {
+    /// The operations that are not complete.
+    ops: IntoIter<Op>,
+    result: TxnResult,
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Determines and validates the execution path. After this, the transaction cannot fail.
-    pub(crate) fn plan_txn(&self, request: TxnRequest) -> Result<TxnCursor, KeyspaceError> {
-        let path = self.checked_path(&request)?;
-        Ok(TxnCursor {
-            request,
-            path,
-            results: Vec::new(),
+    pub(crate) fn begin_txn(&self, request: TxnRequest) -> TxnCursor {
+        let comparisons = Comparisons::begin(&self.view(), &request);
+        TxnCursor {
+            comparing: Some((request, comparisons)),
+            path: IntoIter::default(),
+            levels: Vec::new(),
+            executed: 0,
             deferred: Vec::new(),
             deletion: DeletionProgress::default(),
-            range_fetch: None,
-        })
+        }
     }
 
-    fn checked_path(&self, request: &TxnRequest) -> Result<TxnBranches, KeyspaceError> {
-        let view = self.view();
-        let mut path = TxnBranches(Vec::new());
-        view.evaluate_branches(request, &mut path);
-        for_each_op(request, &mut path.0.iter(), &mut |op| match op {
+    /// Validates the execution path. After this, the transaction cannot fail.
+    fn check_path(&self, request: &TxnRequest, path: &[bool]) -> Result<(), KeyspaceError> {
+        for_each_op(request, &mut path.iter().copied(), &mut |op| match op {
             Op::Put(put) => self.check_ignore_flags(put).and_then(|()| self.check_lease(put)),
             _ => Ok(()),
         })?;
-        for_each_op(request, &mut path.0.iter(), &mut |op| match op {
-            Op::Range(range) => view.check_revision(range),
+        for_each_op(request, &mut path.iter().copied(), &mut |op| match op {
+            Op::Range(range) => self.view().check_revision(range),
             _ => Ok(()),
-        })?;
-        Ok(path)
+        })
     }
-}
-
-impl TxnRequest {
-    fn branch(&self, succeeded: bool) -> &[Op] {
-        if succeeded { &self.success } else { &self.failure }
-    }
-}
-
-/// Calls `visit` on each operation on the path, in order.
-fn for_each_op<'a, 'r>(
-    request: &'r TxnRequest,
-    path: &mut impl Iterator<Item = &'a bool>,
-    visit: &mut impl FnMut(&'r Op) -> Result<(), KeyspaceError>,
-) -> Result<(), KeyspaceError> {
-    for op in request.branch(next_branch(path)) {
-        match op {
-            Op::Txn(txn) => for_each_op(txn, path, visit)?,
-            op => visit(op)?,
-        }
-    }
-    Ok(())
-}
-
-fn next_branch<'a>(path: &mut impl Iterator<Item = &'a bool>) -> bool {
-    *path.next().expect("path has an entry for each reached transaction")
 }
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
-    /// Executes operations until the step budget is spent. Returns `None` if unfinished.
-    pub(crate) fn txn(&mut self, txn: &mut TxnCursor) -> Option<KeyspaceResponse> {
-        let TxnCursor { request, path, results, deferred, deletion, range_fetch } = txn;
-        let mut ops = Vec::new();
-        let collected = for_each_op(request, &mut path.0.iter(), &mut |op| {
-            ops.push(op);
-            Ok(())
-        });
-        collected.expect("visitor is infallible");
-        for op in &ops[results.len()..] {
-            results.push(match op {
-                Op::Range(range) => {
-                    let (result, read) = self.read_range(range, range_fetch)?;
-                    deferred.push(read);
-                    OpResult::Range(result)
-                }
-                Op::Put(put) => OpResult::Put(self.put(put)),
-                Op::DeleteRange(delete) => {
-                    let (result, read) = self.delete_range(delete, deletion)?;
-                    deferred.push(read);
-                    OpResult::DeleteRange(result)
-                }
-                Op::Txn(_) => unreachable!("nested transactions are flattened"),
-                Op::Empty => OpResult::Empty,
-            });
+    /// Runs a transaction until the step budget is spent. Returns `None` if unfinished.
+    pub(crate) fn txn(&mut self, txn: &mut TxnCursor) -> Option<KeyspaceResult> {
+        if let Some((request, comparisons)) = &mut txn.comparing {
+            let mut budget = self.keyspace.step_budget;
+            let is_decided = comparisons.step(&self.keyspace.view(), &mut budget);
+            self.keyspace.step_budget = budget;
+            if !is_decided {
+                return None;
+            }
+
+            let path = comparisons.path(request);
+            if let Err(error) = self.keyspace.check_path(request, &path) {
+                return Some(Err(error));
+            }
+            txn.path = path.into_iter();
+            txn.levels.push(Level::begin(take(request), &mut txn.path));
+            txn.comparing = None;
         }
-        let counts = &mut self.keyspace.counts;
-        counts.ranges += ops.iter().filter(|op| matches!(op, Op::Range(_))).count() as u64;
-        counts.txns += u64::from(ops.len() > 1);
-        let result =
-            assemble(request, &mut path.0.iter(), &mut core::mem::take(results).into_iter());
-        Some(
-            KeyspaceResponse::Txn(TxnResult { revision: self.revision(), ..result })
-                .with_deferred(core::mem::take(deferred)),
-        )
+
+        let result = self.execute_path(txn)?;
+        self.keyspace.counts.txns += u64::from(txn.executed > 1);
+        let response = KeyspaceResponse::Txn(TxnResult { revision: self.revision(), ..result });
+        Some(Ok(response.with_deferred(take(&mut txn.deferred))))
     }
 
-    /// Runs one step of a range read. Returns `None` if unfinished. The values cannot be swept in
-    /// between, because no compaction is applied before this command completes.
-    fn read_range(
+    fn execute_path(&mut self, txn: &mut TxnCursor) -> Option<TxnResult> {
+        let TxnCursor { path, levels, executed, deferred, deletion, .. } = txn;
+        loop {
+            let level = levels.last_mut().expect("the outermost level ends the loop");
+            let result = match level.ops.as_mut_slice().first_mut() {
+                Some(Op::Txn(nested)) => {
+                    let nested = Level::begin(take(nested), path);
+                    levels.push(nested);
+                    continue;
+                }
+                Some(Op::Empty) => OpResult::Empty,
+                Some(op) => {
+                    // An ordinary transaction is too short to be worth interrupting.
+                    if *executed >= MAX_TXN_OPS && self.keyspace.step_budget == 0 {
+                        return None;
+                    }
+                    let (result, read) = self.execute_op(op, deletion)?;
+                    self.charge(usize::from(*executed >= MAX_TXN_OPS));
+                    deferred.extend(read.map(|read| (*executed, read)));
+                    *executed += 1;
+                    result
+                }
+                None => {
+                    let result = take(&mut level.result);
+                    levels.pop();
+                    if levels.is_empty() {
+                        return Some(result);
+                    }
+                    OpResult::Txn(result)
+                }
+            };
+
+            let level = levels.last_mut().expect("the outermost level ends the loop");
+            level.ops.next();
+            level.result.responses.push(result);
+        }
+    }
+
+    fn execute_op(
         &mut self,
-        range: &RangeRequest,
-        range_fetch: &mut Option<RangeFetch>,
-    ) -> Option<(RangeResult, Option<DeferredRead>)> {
-        if self.keyspace.step_budget == 0 && range.revision > 0 {
-            return None;
-        }
-        if range_fetch.is_none()
-            && let Some(read) = self.defer_range(range)
-        {
-            // Counting at a past revision may have visited every key.
-            if range.revision > 0 {
-                self.keyspace.step_budget =
-                    self.keyspace.step_budget.saturating_sub(read.count as usize);
+        op: &Op,
+        deletion: &mut DeletionProgress,
+    ) -> Option<(OpResult, Option<DeferredRead>)> {
+        match op {
+            Op::Range(range) => {
+                self.keyspace.counts.ranges += 1;
+                let (result, read) = self.read(range);
+                Some((OpResult::Range(result), read))
             }
-            return Some((
-                RangeResult {
-                    revision: self.revision(),
-                    count: read.count,
-                    ..RangeResult::default()
-                },
-                Some(read),
-            ));
+            Op::Put(put) => self.put(put).map(|(result, read)| (OpResult::Put(result), read)),
+            Op::DeleteRange(delete) => self
+                .delete_range(delete, deletion)
+                .map(|(result, read)| (OpResult::DeleteRange(result), read)),
+            Op::Txn(_) | Op::Empty => unreachable!("the caller handles operations without keys"),
         }
-        let mut fetch = match range_fetch.take() {
-            Some(fetch) => fetch,
-            None => self.view().find(range).expect("ranges were checked before the first write"),
-        };
-        if fetch.fetch(&self.keyspace.values, &mut self.keyspace.step_budget) {
-            return Some((fetch.finish(), None));
-        }
-        *range_fetch = Some(fetch);
-        None
     }
 }
 
-/// Rebuilds the request's nesting from the flat list of results.
-fn assemble<'a>(
-    request: &TxnRequest,
-    path: &mut impl Iterator<Item = &'a bool>,
-    results: &mut impl Iterator<Item = OpResult>,
-) -> TxnResult {
-    let succeeded = next_branch(path);
-    let responses = request.branch(succeeded).iter().map(|op| match op {
-        Op::Txn(txn) => OpResult::Txn(assemble(txn, path, results)),
-        _ => results.next().expect("every operation on the path has a result"),
-    });
-    TxnResult { revision: 0, succeeded, responses: responses.collect() }
+impl Level {
+    fn begin(request: TxnRequest, path: &mut IntoIter<bool>) -> Level {
+        let succeeded = next_branch(path);
+        let ops = if succeeded { request.success } else { request.failure };
+        let responses = Vec::with_capacity(ops.len());
+        Level { ops: ops.into_iter(), result: TxnResult { revision: 0, succeeded, responses } }
+    }
 }
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
@@ -199,7 +181,10 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         &self,
         request: &'r TxnRequest,
     ) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
-        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
+        let mut comparisons = Comparisons::begin(self, request);
+        while !comparisons.step(self, &mut usize::MAX.clone()) {}
+        let succeeded = comparisons.path(request)[0];
+
         let ranges = request.branch(succeeded).iter().map(|op| match op {
             Op::Range(range) => self.check_revision(range).map(|()| range),
             _ => Err(KeyspaceError::Unsupported("a write in a read-only transaction".into())),
@@ -215,63 +200,29 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             _ => Ok(()),
         }
     }
+}
 
-    fn evaluate_branches(&self, request: &TxnRequest, path: &mut TxnBranches) {
-        let succeeded = request.compare.iter().all(|compare| self.evaluate_compare(compare));
-        path.0.push(succeeded);
-        for op in request.branch(succeeded) {
-            if let Op::Txn(txn) = op {
-                self.evaluate_branches(txn, path);
-            }
-        }
-    }
-
-    /// Whether a comparison holds for every key in its range. For an empty range, versions,
-    /// revisions and leases compare as 0, and value comparisons fail.
-    fn evaluate_compare(&self, compare: &Compare) -> bool {
-        let mut any_key = false;
-        for (_, history) in self.index.range(KeyRange::new(&compare.key, &compare.range_end)) {
-            let Some(key_rev) = history.get(self.revision) else { continue };
-            any_key = true;
-            // The index has every field except the value. It also lacks the lease if a partially
-            // applied command has changed the key.
-            let from_index = KeyValue {
-                create_revision: key_rev.created,
-                mod_revision: key_rev.at.main,
-                version: key_rev.version,
-                lease: history.lease_at(key_rev).unwrap_or_default(),
-                ..KeyValue::default()
-            };
-            let index_suffices = match compare.operand {
-                CompareFieldAndValue::Value(_) => false,
-                CompareFieldAndValue::Lease(_) => history.lease_at(key_rev).is_some(),
-                _ => true,
-            };
-            let kv = if index_suffices { from_index } else { self.fetch(key_rev) };
-            if !compare_kv(&kv, compare) {
-                return false;
-            }
-        }
-        any_key
-            || (!matches!(compare.operand, CompareFieldAndValue::Value(_))
-                && compare_kv(&KeyValue::default(), compare))
+impl TxnRequest {
+    pub(crate) fn branch(&self, succeeded: bool) -> &[Op] {
+        if succeeded { &self.success } else { &self.failure }
     }
 }
 
-fn compare_kv(kv: &KeyValue, compare: &Compare) -> bool {
-    let ordering = match &compare.operand {
-        CompareFieldAndValue::Version(version) => kv.version.cmp(version),
-        CompareFieldAndValue::Create(revision) => kv.create_revision.cmp(revision),
-        CompareFieldAndValue::Mod(revision) => kv.mod_revision.cmp(revision),
-        CompareFieldAndValue::Value(value) => kv.value.cmp(value),
-        CompareFieldAndValue::Lease(lease) => kv.lease.cmp(lease),
-        CompareFieldAndValue::Undefined(_) => Ordering::Equal,
-    };
-    match compare.operator {
-        CompareOperator::Equal => ordering.is_eq(),
-        CompareOperator::NotEqual => ordering.is_ne(),
-        CompareOperator::Greater => ordering.is_gt(),
-        CompareOperator::Less => ordering.is_lt(),
-        CompareOperator::Undefined(_) => true,
+/// Calls `visit` on each operation on the path, in order.
+fn for_each_op(
+    request: &TxnRequest,
+    path: &mut impl Iterator<Item = bool>,
+    visit: &mut impl FnMut(&Op) -> Result<(), KeyspaceError>,
+) -> Result<(), KeyspaceError> {
+    for op in request.branch(next_branch(path)) {
+        match op {
+            Op::Txn(txn) => for_each_op(txn, path, visit)?,
+            op => visit(op)?,
+        }
     }
+    Ok(())
+}
+
+fn next_branch(path: &mut impl Iterator<Item = bool>) -> bool {
+    path.next().expect("path has an entry for each reached transaction")
 }

@@ -37,6 +37,7 @@ impl KeyChange {
 }
 
 impl Counted for KeyChange {}
+impl Counted for Revision {}
 
 /// Memory overhead per change, excluding the key and value data.
 const OVERHEAD: usize = size_of::<(Revision, KeyChange)>();
@@ -85,6 +86,13 @@ pub trait ValueStore: ReadValues {
 
     /// Stores a change. `at` is greater than every previous revision.
     fn put(&mut self, at: Revision, change: KeyChange);
+
+    /// Stores a put that has the value of the key's last put, at `previous`. A small request can
+    /// repeat values of any total size, so a store may refer to the earlier value instead of
+    /// keeping it in memory.
+    fn put_repeated(&mut self, at: Revision, kv: KeyValue, _previous: Revision) {
+        self.put(at, KeyChange::Put(kv));
+    }
 
     /// Removes an existing change.
     fn remove(&mut self, at: Revision);
@@ -145,13 +153,25 @@ pub struct UnwrittenChanges {
 #[derive(Clone, Debug, Default)]
 pub struct KeyChangeList {
     map: SharedMap<Revision, KeyChange>,
+    value_sources: SharedMap<Revision, Revision>,
     from: Revision,
 }
 
 impl KeyChangeList {
-    /// The current contents of `map`, starting at `from`.
-    pub fn shared_with(map: &SharedMap<Revision, KeyChange>, from: Revision) -> KeyChangeList {
-        KeyChangeList { map: map.clone(), from }
+    /// The current contents of `map`, starting at `from`. See [`Self::value_source`] for
+    /// `value_sources`.
+    pub fn shared_with(
+        map: &SharedMap<Revision, KeyChange>,
+        value_sources: &SharedMap<Revision, Revision>,
+        from: Revision,
+    ) -> KeyChangeList {
+        KeyChangeList { map: map.clone(), value_sources: value_sources.clone(), from }
+    }
+
+    /// If the put at `at` lacks its value, the put of an earlier batch that has it. See
+    /// [`ValueStore::put_repeated`].
+    pub fn value_source(&self, at: Revision) -> Option<Revision> {
+        self.value_sources.get(&at).map(|&(_, source)| source)
     }
 
     /// The changes, oldest first.

@@ -122,14 +122,6 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         )
     }
 
-    /// All key-value pairs in `range` at the current revision.
-    pub(crate) fn current_kvs<'r>(&'r self, range: KeyRange<'r>) -> impl Iterator<Item = KeyValue> {
-        self.index
-            .range(range)
-            .filter_map(|(_, history)| history.get(self.revision))
-            .map(|key_rev| self.fetch(key_rev))
-    }
-
     /// Reads a put from the value store.
     pub(crate) fn fetch(&self, key_rev: KeyRevision) -> KeyValue {
         expect_put(key_rev.at, self.values.get(key_rev.at))
@@ -260,7 +252,7 @@ impl RangeRequest {
     }
 }
 
-fn has_filters(request: &RangeRequest) -> bool {
+pub(crate) fn has_filters(request: &RangeRequest) -> bool {
     request.min_mod_revision != 0
         || request.max_mod_revision != 0
         || request.min_create_revision != 0

@@ -2,13 +2,14 @@
 
 use crate::deferred::DeferredRead;
 use crate::index::DeletedKey;
-use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
+use crate::long_query::fetch_cost;
 use crate::shared_values::SHARED_BYTES_MIN;
-use crate::view::{BorrowedKeyspaceView, expect_put};
+use crate::view::BorrowedKeyspaceView;
 use crate::{
     DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError,
     PutRequest, PutResult, Revision, ValueStore,
 };
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -27,7 +28,7 @@ pub(crate) struct DeletionProgress {
     deleted: i64,
     prev_kvs: Vec<KeyValue>,
     /// Replaces `prev_kvs` for large deletes.
-    deferred: Option<DeferredRead>,
+    deferred: Option<Box<DeferredRead>>,
 }
 
 impl<'a, V: ValueStore> WriteInProgress<'a, V> {
@@ -62,40 +63,50 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         self.keyspace.revision
     }
 
-    /// Puts a key. The request must already be validated ([`Keyspace::check_put`]).
-    pub(crate) fn put(&mut self, request: &PutRequest) -> PutResult {
+    /// Puts a key. The request must already be validated ([`Keyspace::check_put`]). Returns `None`,
+    /// without any effect, if the put has to wait for the next step.
+    pub(crate) fn put(
+        &mut self,
+        request: &PutRequest,
+    ) -> Option<(PutResult, Option<DeferredRead>)> {
+        if request.ignore_value && self.keyspace.step_budget == 0 {
+            return None;
+        }
         self.keyspace.counts.puts += 1;
-        let mut result = PutResult { revision: self.at.main, prev_kv: None };
+        let (mut prev_kvs, deferred) = if request.prev_kv {
+            self.read_previous(&request.key, &Bytes::new())
+        } else {
+            Default::default()
+        };
+        let result = PutResult { revision: self.at.main, prev_kv: prev_kvs.pop() };
 
-        let mut value = &request.value;
+        // The transaction may have removed the key after validation, with an open-ended delete that
+        // etcd's check misses. etcd crashes in that case. Quorate uses the request's value and
+        // lease.
+        let mut value = request.value.clone();
         let mut lease = request.lease;
-        let previous;
-        if request.prev_kv || request.ignore_value || request.ignore_lease {
-            previous = self.get(&request.key);
-            // The transaction may have removed the key after validation, with an open-ended delete
-            // that etcd's check misses. etcd crashes in that case. Quorate uses the request's value
-            // and lease.
-            if let Some(previous) = &previous {
-                if request.ignore_value {
-                    value = &previous.value;
-                }
-                if request.ignore_lease {
-                    lease = previous.lease;
-                }
+        let mut repeated = None;
+        if (request.ignore_value || request.ignore_lease)
+            && let Some(history) = self.keyspace.index.history(&request.key)
+            && history.is_alive()
+        {
+            if request.ignore_lease {
+                lease = history.lease;
             }
-            if request.prev_kv {
-                result.prev_kv.clone_from(&previous);
+            if request.ignore_value {
+                let previous = self.view().fetch(history.latest());
+                repeated = Some(history.latest().at);
+                self.charge(fetch_cost(&previous));
+                value = previous.value;
             }
         }
 
         // Copy a small value, so that it does not keep the whole buffer of its log entry alive.
-        let value = if value.len() < SHARED_BYTES_MIN {
-            Bytes::copy_from_slice(value)
-        } else {
-            value.clone()
-        };
-        self.put_value(&request.key, value, lease);
-        result
+        if value.len() < SHARED_BYTES_MIN {
+            value = Bytes::copy_from_slice(&value);
+        }
+        self.put_value(&request.key, value, lease, repeated);
+        Some((result, deferred))
     }
 
     /// Runs one step of a delete. Returns `None` if unfinished.
@@ -104,42 +115,24 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         request: &DeleteRangeRequest,
         progress: &mut DeletionProgress,
     ) -> Option<(DeleteRangeResult, Option<DeferredRead>)> {
-        if progress.next.is_none() {
-            progress.deferred = self.defer_prev_kvs(request);
+        if progress.next.is_none() && request.prev_kv {
+            let (prev_kvs, deferred) = self.read_previous(&request.key, &request.range_end);
+            progress.prev_kvs = prev_kvs;
+            progress.deferred = deferred.map(Box::new);
         }
-        let needs_prev_kvs = request.prev_kv && progress.deferred.is_none();
-        loop {
-            let from = progress.next.as_ref().unwrap_or(&request.key);
-            let range = KeyRange::new(from, &request.range_end);
-            let limit = if needs_prev_kvs { FETCH_BATCH_SIZE } else { usize::MAX };
-            let mut revisions = Vec::new();
-            let collect = |at| {
-                if needs_prev_kvs {
-                    revisions.push(at);
-                }
-            };
-            let (deleted, next) = self.delete(range, limit, collect);
-            let Keyspace { values, step_budget, .. } = &mut *self.keyspace;
-            for (&at, change) in revisions.iter().zip(values.get_all(&revisions)) {
-                let kv = expect_put(at, change);
-                *step_budget = step_budget.saturating_sub(fetch_cost(&kv));
-                progress.prev_kvs.push(kv);
-            }
-            progress.deleted += deleted;
-            progress.next = next;
-            if progress.next.is_none() {
-                self.keyspace.counts.deletes += 1;
-                let DeletionProgress { deleted, prev_kvs, deferred, .. } =
-                    core::mem::take(progress);
-                return Some((
-                    DeleteRangeResult { revision: self.revision(), deleted, prev_kvs },
-                    deferred,
-                ));
-            }
-            if self.keyspace.step_budget == 0 {
-                return None;
-            }
+
+        let from = progress.next.as_ref().unwrap_or(&request.key);
+        let (deleted, next) = self.delete(KeyRange::new(from, &request.range_end));
+        progress.deleted += deleted;
+        progress.next = next;
+        if progress.next.is_some() {
+            return None;
         }
+
+        self.keyspace.counts.deletes += 1;
+        let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(progress);
+        let result = DeleteRangeResult { revision: self.revision(), deleted, prev_kvs };
+        Some((result, deferred.map(|read| *read)))
     }
 
     /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions.
@@ -147,41 +140,39 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
     pub(crate) fn delete_lease_keys(&mut self, lease: i64) -> bool {
         while self.keyspace.step_budget > 0 {
             let Some(key) = self.keyspace.leases.take_key(lease) else { return true };
-            self.delete(KeyRange::One(&key), 1, |_| {});
+            self.delete(KeyRange::One(&key));
         }
         false
     }
 
-    /// Deletes up to `limit` keys in `range` in order, within the step budget, and detaches them
-    /// from their leases. Calls `on_deleted` with the revision of each key's last put. Returns the
-    /// number deleted and, if unfinished, the key to resume from.
-    fn delete(
-        &mut self,
-        range: KeyRange<'_>,
-        limit: usize,
-        mut on_deleted: impl FnMut(Revision),
-    ) -> (i64, Option<Bytes>) {
+    /// Spends a part of the step budget.
+    pub(crate) fn charge(&mut self, cost: usize) {
+        self.keyspace.step_budget = self.keyspace.step_budget.saturating_sub(cost);
+    }
+
+    /// Deletes the keys in `range` in order, within the step budget, and detaches them from their
+    /// leases. Returns the number deleted and, if unfinished, the key to resume from.
+    fn delete(&mut self, range: KeyRange<'_>) -> (i64, Option<Bytes>) {
         let Keyspace { index, values, leases, step_budget, .. } = &mut *self.keyspace;
-        let budget = limit.min(*step_budget);
-        let mut remaining = budget;
-        let (count, next) = index.delete(
-            range,
-            self.at,
-            &mut remaining,
-            |DeletedKey { key, at, last_put, lease }| {
+        let (count, next) =
+            index.delete(range, self.at, step_budget, |DeletedKey { key, at, lease }| {
                 values.put(at, KeyChange::Delete { key: key.clone() });
                 if lease != 0 {
                     leases.detach(lease, key);
                 }
-                on_deleted(last_put);
-            },
-        );
-        *step_budget -= budget - remaining;
+            });
         self.at.sub += count;
         (count, next)
     }
 
-    pub(crate) fn put_value(&mut self, key: &Bytes, value: Bytes, lease: i64) {
+    /// `repeated` is the revision from which the value was read, if it was.
+    pub(crate) fn put_value(
+        &mut self,
+        key: &Bytes,
+        value: Bytes,
+        lease: i64,
+        repeated: Option<Revision>,
+    ) {
         let Keyspace { index, values, leases, .. } = &mut *self.keyspace;
         let put = index.put(key, self.at, lease, value.len());
         if put.old_lease != lease {
@@ -201,12 +192,11 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
             value,
             lease,
         };
-        values.put(self.at, KeyChange::Put(kv));
+        match repeated {
+            Some(previous) => values.put_repeated(self.at, kv, previous),
+            None => values.put(self.at, KeyChange::Put(kv)),
+        }
         self.at.sub += 1;
-    }
-
-    fn get(&self, key: &Bytes) -> Option<KeyValue> {
-        self.view().current_kvs(KeyRange::One(key)).next()
     }
 }
 

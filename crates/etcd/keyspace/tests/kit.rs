@@ -45,12 +45,15 @@ pub(crate) fn txn(compare: Vec<Compare>, success: Vec<Op>, failure: Vec<Op>) -> 
 /// Completes a deferred response, reading one key at a time.
 pub(crate) fn complete(
     view: &ReadView<MemoryValues>,
-    deferred: DeferredResponse,
+    mut deferred: DeferredResponse,
 ) -> KeyspaceResult {
-    let (mut response, cursors) = view.begin_deferred(deferred, 1)?;
-    for (list, mut cursor) in response.key_lists().into_iter().zip(cursors) {
+    let uncounted = view.begin_deferred(&deferred, 1).map(|(response, _)| response);
+    while !view.count_deferred(&mut deferred) {}
+    let (mut response, cursors) = view.begin_deferred(&deferred, 1)?;
+    assert_eq!(uncounted.as_ref(), Ok(&response));
+    for (mut list, mut cursor) in response.key_lists().into_iter().zip(cursors) {
         while !cursor.is_done() {
-            list.kvs.extend(view.next_chunk(&mut cursor, 1)?);
+            list.append(view.next_chunk(&mut cursor, 1)?);
         }
     }
     Ok(response)

@@ -5,6 +5,7 @@ mod auth_random;
 mod check;
 mod clocks;
 mod compaction;
+mod cost;
 mod gaps;
 mod hashes;
 mod incremental;

@@ -411,8 +411,22 @@ proptest! {
     }
 
     #[test]
-    fn deferred_reads_match_model(steps in prop::collection::vec(step(), 1..80), keys_per_step in 1usize..5, undeferred_max in 0usize..2) {
+    fn deferred_reads_match_model(steps in prop::collection::vec(step(), 1..80), keys_per_step in 1usize..5, undeferred_max in prop_oneof![Just(0), 0usize..400]) {
         run(steps, keys_per_step, undeferred_max)?;
+    }
+
+    /// Overlapping ranges at several levels share one scan.
+    #[test]
+    fn many_comparisons_match_model(
+        puts in prop::collection::vec(plain_put(), 0..20),
+        levels in prop::collection::vec(prop::collection::vec(compare(), 0..3), 1..40),
+        keys_per_step in 1usize..20,
+    ) {
+        let level = |compare| Op::Txn(TxnRequest { compare, ..TxnRequest::default() });
+        let txn = TxnRequest { success: levels.into_iter().map(level).collect(), ..TxnRequest::default() };
+        let grants = (1..4).map(|id| Command::LeaseGrant(LeaseGrantRequest { id, ttl: 60 }));
+        let commands = grants.chain(puts.into_iter().map(Command::Put)).chain([Command::Txn(txn)]);
+        run(commands.map(Step::Apply).collect(), keys_per_step, usize::MAX)?;
     }
 
     /// The log may contain an unvalidated transaction. Members must still agree on its result and

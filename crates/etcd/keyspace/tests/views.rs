@@ -136,7 +136,7 @@ fn deferred_response_survives_immediate_compaction() {
     ];
     let command = Command::Txn(txn(Vec::new(), ops, Vec::new()));
     let mut machine = small_then_large();
-    machine.keyspace.defer_reads_above(16);
+    machine.keyspace.defer_reads_above(2_000);
     let Ok(KeyspaceResponse::Deferred(deferred)) = machine.apply(command.clone()) else {
         panic!("expected a deferred response for 40 keys")
     };
@@ -158,7 +158,7 @@ fn deferred_response_survives_immediate_compaction() {
 #[test]
 fn deferral_threshold_is_cumulative_per_command() {
     let mut machine = small_then_large();
-    machine.keyspace.defer_reads_above(16);
+    machine.keyspace.defer_reads_above(2_000);
     for (ranges, is_deferred) in [(2, false), (3, true), (2, false)] {
         let response = machine.apply(Command::Txn(txn(
             Vec::new(),

@@ -121,6 +121,11 @@ impl CandidateKey {
         }
     }
 
+    /// The request for the owner at `revision`, for a result whose own range was not read.
+    pub fn oldest_at(&self, revision: i64) -> RangeRequest {
+        RangeRequest { revision, ..self.oldest.clone() }
+    }
+
     /// Deletes the key of a call that has ended, unless another call has claimed it.
     pub fn withdraw(&self, candidate: Candidate) -> TxnRequest {
         TxnRequest {

@@ -30,6 +30,7 @@ pub(crate) fn catch_up(machine: &mut Machine, log: &Log) -> Result<(), ReplayErr
     let reader = log.reader();
     let last = log.last();
     machine.ignore_logins_through(last);
+    machine.set_response_awaited(false);
 
     while machine.applied().index < last.index {
         let entries = reader

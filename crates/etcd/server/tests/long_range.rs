@@ -309,6 +309,39 @@ async fn delete_returns_prev_kvs_despite_concurrent_compaction() {
 }
 
 #[tokio::test]
+async fn streamed_write_txn_matches_reference() {
+    let cluster = seeded_cluster().await;
+    let mut kv = KvClient::new(cluster.client(0).channel).max_decoding_message_size(usize::MAX);
+    let put =
+        |key: &'static str| PutRequest { key: key.into(), prev_kv: true, ..Default::default() };
+    let get = |key: &'static str| RangeRequest { key: key.into(), ..RangeRequest::default() };
+    // The first range uses up the bytes that are read at once, so all the rest is streamed.
+    let nested = txn([
+        Request::RequestPut(put("k/0007")),
+        Request::RequestPut(put("new")),
+        Request::RequestPut(PutRequest { ignore_value: true, ..put("k/0008") }),
+        Request::RequestRange(get("k/0008")),
+        Request::RequestRange(RangeRequest { count_only: true, revision: 5, ..all() }),
+        Request::RequestRange(RangeRequest { sort_order: 2, sort_target: 3, limit: 3, ..all() }),
+        Request::RequestRange(RangeRequest { min_mod_revision: 14, ..all() }),
+    ]);
+    let request = txn([Request::RequestRange(all()), Request::RequestTxn(nested)]);
+    let streamed = kv.txn(request.clone()).await.unwrap().into_inner();
+    assert!(streamed.responses == reference_response(request).responses);
+
+    let overwritten = kv.put(put("k/0000")).await.unwrap().into_inner().prev_kv.unwrap();
+    assert_eq!(overwritten.value.len(), 9_400);
+
+    let request = json!({"success": [
+        {"request_range": {"key": "ay8=", "range_end": "azA="}},
+        {"request_put": {"key": "ay8wMDA4", "prev_kv": true}},
+    ]});
+    let body = post(&cluster, "/v3/kv/txn", request).await.into_body().collect().await.unwrap();
+    let response: Value = serde_json::from_slice(&body.to_bytes()).unwrap();
+    assert_eq!(response["responses"][1]["response_put"]["prev_kv"]["version"], "2");
+}
+
+#[tokio::test]
 async fn oversized_write_response_reports_write_as_applied() {
     let cluster = seeded_cluster().await;
     let mut kv = KvClient::new(cluster.client(0).channel);

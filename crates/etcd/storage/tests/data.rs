@@ -150,6 +150,51 @@ fn file_backed_keyspace_matches_in_memory_model() {
     }
 }
 
+/// The values are referred to while flushes are in flight, and while sweeps remove their sources.
+#[test]
+fn repeated_values_match_model() {
+    for seed in 0..4 {
+        let mut rng = Rng::new(seed);
+        let mut store = bootstrap(&MemoryDisk::new()).unwrap();
+        let machine = &mut store.machine;
+        let mut model = <Keyspace>::new();
+        let mut in_flight = None;
+        let mut references = 0;
+        for number in 0..400 {
+            let key = format!("k{}", number % 3 + rng.below(2) * 3).into();
+            let command = match rng.below(12) {
+                0 => Command::Compact(keyspace::CompactRequest {
+                    revision: model.revision(),
+                    physical: false,
+                }),
+                1 => {
+                    let value = vec![number as u8; 1_500].into();
+                    Command::Put(PutRequest { key, value, ..Default::default() })
+                }
+                _ => Command::Put(PutRequest { key, ignore_value: true, ..Default::default() }),
+            };
+            assert_eq!(apply(machine, command.clone()), apply(&mut model, command));
+            while machine.sweep(100) || model.sweep(100) {}
+
+            if rng.one_in(1, 4) {
+                match in_flight.take() {
+                    None => in_flight = Some(machine.flush()),
+                    Some(batch) => {
+                        let changes = &batch.changes;
+                        references +=
+                            changes.iter().filter_map(|(at, _)| changes.value_source(*at)).count();
+                        machine.values().file().write(&batch).unwrap();
+                        machine.flushed();
+                    }
+                }
+            }
+            let from = keyspace::Revision::default();
+            assert!(machine.values().scan(from).eq(model.values().scan(from)), "seed {seed}");
+        }
+        assert!(references > 20 && machine.values().is_intact(), "{references} references");
+    }
+}
+
 #[test]
 fn mixed_flush_sizes_match_model() {
     let disk = MemoryDisk::new();

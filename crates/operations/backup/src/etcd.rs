@@ -104,7 +104,10 @@ impl Machine for EtcdMachine {
     fn apply(&mut self, entry: &Entry) -> Result<(), ProductError> {
         match etcd_wire::codec::decode(entry)?.command {
             // The client got the same error.
-            Some(command) => drop(self.0.apply(entry.position, command, &mut Vec::new())),
+            Some(command) => {
+                self.0.set_response_awaited(false);
+                drop(self.0.apply(entry.position, command, &mut Vec::new()));
+            }
             None => self.0.skip(entry.position),
         }
         if self.0.values().waiting_bytes() >= FLUSH_BYTES {

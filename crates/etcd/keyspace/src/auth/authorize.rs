@@ -24,7 +24,9 @@ use crate::{
     Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, Op, PutRequest, Query,
     TxnRequest, ValueStore,
 };
+use alloc::collections::BTreeSet;
 use bytes::Bytes;
+use core::cell::{OnceCell, RefCell};
 
 /// The kind of access to a key or a range.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -33,8 +35,7 @@ enum Access {
     Write,
 }
 
-/// Checks the permissions of one caller.
-#[derive(Clone, Copy)]
+/// Checks the permissions of one caller, for one request.
 struct Authorizer<'a> {
     store: &'a AuthStore,
     leases: &'a Leases,
@@ -42,6 +43,16 @@ struct Authorizer<'a> {
     tie_break: TieBreak,
     /// The release whose checks apply, or `None` for all checks.
     release: Option<GoRelease>,
+    memo: Memo,
+}
+
+/// Expensive results, which the operations of a transaction share.
+#[derive(Default)]
+struct Memo {
+    /// The caller's read and write permissions, for reversed ranges.
+    trees: [OnceCell<PermissionTree>; 2],
+    /// The leases whose keys the caller may write.
+    writable_leases: RefCell<BTreeSet<i64>>,
 }
 
 impl<V: ValueStore> Keyspace<V> {
@@ -90,7 +101,14 @@ impl<V: ValueStore> Keyspace<V> {
     fn authorizer<'a>(&'a self, release: Option<GoRelease>, caller: &'a Caller) -> Authorizer<'a> {
         let tie_break =
             if self.is_at_least(release, 7) { TieBreak::EndKey } else { TieBreak::Insertion };
-        Authorizer { store: &self.auth.store, leases: &self.leases, caller, tie_break, release }
+        Authorizer {
+            store: &self.auth.store,
+            leases: &self.leases,
+            caller,
+            tie_break,
+            release,
+            memo: Memo::default(),
+        }
     }
 }
 
@@ -114,6 +132,7 @@ impl AuthStore {
             caller: &caller,
             tie_break: TieBreak::Insertion,
             release: None,
+            memo: Memo::default(),
         };
         match query {
             Query::Range(range) => authorizer.range(Access::Read, &range.key, &range.range_end)?,
@@ -174,11 +193,11 @@ impl Authorizer<'_> {
         let roles = user.roles.iter().filter_map(|role| self.store.roles.get(role));
         let is_write = access == Access::Write;
         if !range_end.is_empty() && range_end[..] != *b"\0" && range_end <= key {
-            return PermissionTree::from_permissions(
-                roles.flat_map(|role| role.permissions_for(is_write)),
-                self.tie_break,
-            )
-            .covers(key, range_end);
+            let tree = self.memo.trees[usize::from(is_write)].get_or_init(|| {
+                let permissions = roles.flat_map(|role| role.permissions_for(is_write));
+                PermissionTree::from_permissions(permissions, self.tie_break)
+            });
+            return tree.covers(key, range_end);
         }
         cover(roles.map(|role| role.spans(is_write)), key, range_end)
     }
@@ -233,7 +252,9 @@ impl Authorizer<'_> {
     /// Requires write permission on all of a lease's keys. Succeeds if the lease is empty or
     /// unknown.
     fn write_lease(&self, id: i64) -> Result<(), AuthError> {
-        self.lease(Access::Write, id)
+        // A failed check ends the request, so the lease can be recorded beforehand.
+        let is_checked = id == 0 || !self.memo.writable_leases.borrow_mut().insert(id);
+        if is_checked { Ok(()) } else { self.lease(Access::Write, id) }
     }
 
     fn lease(&self, access: Access, id: i64) -> Result<(), AuthError> {
@@ -242,7 +263,20 @@ impl Authorizer<'_> {
         if id == 0 || is_exempt() || self.covers_all_keys(access) {
             return Ok(());
         }
-        self.leases.keys_of(id).try_for_each(|key| self.range(access, key, &Bytes::new()))
+
+        // The span that permits one key also permits the following keys up to its end.
+        let mut from: &[u8] = b"";
+        while let Some(key) = self.leases.first_key(id, from) {
+            self.range(access, key, &Bytes::new())?;
+            let roles = self.user().into_iter().flat_map(|user| &user.roles);
+            let roles = roles.filter_map(|role| self.store.roles.get(role));
+            match roles.filter_map(|role| role.spans(access == Access::Write).end_at(key)).max() {
+                Some(SpanEnd::Before(end)) => from = end,
+                // Only `root` is permitted without a span.
+                Some(SpanEnd::Unbounded) | None => break,
+            }
+        }
+        Ok(())
     }
 
     /// Fast path that avoids checking each key of a lease.

@@ -34,6 +34,8 @@ struct Node {
     /// An empty key sorts last, as in etcd.
     start: SpanEnd,
     end: SpanEnd,
+    /// The node with the highest end in this subtree, once the tree is complete.
+    highest: usize,
     parent: usize,
     /// Left and right child.
     children: [usize; 2],
@@ -48,6 +50,7 @@ impl PermissionTree {
         let sentinel = Node {
             start: SpanEnd::Unbounded,
             end: SpanEnd::Unbounded,
+            highest: NIL,
             parent: NIL,
             children: [NIL; 2],
             is_red: false,
@@ -55,7 +58,18 @@ impl PermissionTree {
         let mut tree = PermissionTree { nodes: Vec::from([sentinel]), root: NIL };
         permissions
             .for_each(|permission| tree.insert(bound(&permission.key), end(permission), tie_break));
+        tree.find_highest(tree.root);
         tree
+    }
+
+    fn find_highest(&mut self, node: usize) -> Option<usize> {
+        if node == NIL {
+            return None;
+        }
+        let below = self.nodes[node].children.map(|child| self.find_highest(child));
+        let candidates = below.into_iter().flatten().chain([node]);
+        self.nodes[node].highest = candidates.max_by_key(|&other| &self.nodes[other].end)?;
+        Some(self.nodes[node].highest)
     }
 
     /// Whether etcd finds a permission covering `key` when queried with `range_end <= key`.
@@ -64,7 +78,7 @@ impl PermissionTree {
     }
 
     fn subtree_covers(&self, node: usize, key: &SpanEnd, range_end: &SpanEnd) -> bool {
-        if node == NIL {
+        if node == NIL || *key >= self.nodes[self.nodes[node].highest].end {
             return false;
         }
         let Node { start, end, children: [left, right], .. } = &self.nodes[node];
@@ -92,7 +106,14 @@ impl PermissionTree {
             node = self.nodes[node].children[side];
         }
         let new = self.nodes.len();
-        self.nodes.push(Node { start, end, parent, children: [NIL; 2], is_red: true });
+        self.nodes.push(Node {
+            start,
+            end,
+            highest: new,
+            parent,
+            children: [NIL; 2],
+            is_red: true,
+        });
         if parent == NIL {
             self.root = new;
         } else {

@@ -6,18 +6,25 @@ use super::runs::MergedRuns;
 use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::sizes::kvs_bytes;
+use crate::sorted::passes_filters;
 use crate::value_length::ValueLength;
-use crate::view::expect_put;
+use crate::view::{expect_put, has_filters};
 use crate::{
     DeferredResponse, KeyList, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, OpResult,
     Query, RangeRequest, RangeResult, ReadValues, Revision, TxnResult,
 };
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// Number of keys measured per batch. Their values are read in revision order, so each file page is
 /// read once per batch.
 const MEASURE_BATCH_SIZE: usize = 1 << 17;
+
+/// Approximate number of keys that one step of [`ReadView::count_deferred`] visits.
+const COUNT_STEP_KEYS: usize = 1 << 18;
+/// Maximum number of index leaves that a count visits without ending its step.
+const SHORT_COUNT_LEAVES: usize = 16;
 
 /// The position in a chunked range read. Any view that contains its revision can resume it.
 #[derive(Clone, Debug)]
@@ -40,6 +47,9 @@ enum RemainingKeys {
     Listed(ListedKeys),
     /// Sorted runs, for all other sorted or filtered ranges.
     Merged(MergedRuns),
+    /// A range of this many keys, which is sorted or filtered only once it is read. Otherwise, a
+    /// transaction would hold the order of all its ranges at the same time.
+    Unsorted(Box<RangeRequest>, i64),
 }
 
 impl RangeCursor {
@@ -64,10 +74,15 @@ impl RangeCursor {
         self.remaining == 0
     }
 
+    /// The oldest revision that a view needs to resume the cursor.
+    pub fn oldest_revision(&self) -> i64 {
+        self.upto.oldest_read()
+    }
+
     /// Memory used by the key order of a sorted or filtered range.
     pub fn bytes(&self) -> usize {
         match &self.keys {
-            RemainingKeys::Span { .. } => 0,
+            RemainingKeys::Span { .. } | RemainingKeys::Unsorted(..) => 0,
             RemainingKeys::Listed(keys) => keys.bytes(),
             RemainingKeys::Merged(runs) => runs.bytes(),
         }
@@ -86,15 +101,9 @@ impl<V: ReadValues> ReadView<V> {
         let mut begin = |request: &RangeRequest| {
             self.view().check_outside_gaps(request)?;
             let at = self.view().revision_to_read(request.revision)?;
-            let count = self.index.count(KeyRange::new(&request.key, &request.range_end), at);
-            let (mut cursor, more) = self.open_cursor(request, Revision::end_of(at), count);
-            let response = RangeResult {
-                revision: self.revision,
-                kvs: self.next_chunk(&mut cursor, bytes)?,
-                more,
-                count,
-            };
-            bytes = bytes.saturating_sub(response.bytes());
+            let upto = Revision::end_of(at);
+            let read = DeferredRead { request: request.clone(), upto, count: None, matching: None };
+            let (response, cursor) = self.begin_range(&read, &mut bytes)?;
             cursors.push(cursor);
             Ok::<_, KeyspaceError>(response)
         };
@@ -113,64 +122,119 @@ impl<V: ReadValues> ReadView<V> {
         Ok((response, cursors))
     }
 
+    /// Counts some of the ranges of a deferred response, and returns whether all are counted.
+    /// Repeating this first keeps [`Self::begin_deferred`] short, however many ranges there are.
+    pub fn count_deferred(&self, deferred: &mut DeferredResponse) -> bool {
+        let mut visited = 0;
+        while visited < COUNT_STEP_KEYS
+            && let Some((_, read)) = deferred.reads.get_mut(deferred.counted)
+        {
+            let DeferredRead { request, upto, .. } = &*read;
+            let range = KeyRange::new(&request.key, &request.range_end);
+            let count = read
+                .count
+                .or_else(|| self.index.count_within(range, upto.main, SHORT_COUNT_LEAVES))
+                .unwrap_or_else(|| {
+                    visited += COUNT_STEP_KEYS;
+                    self.index.count(range, upto.main)
+                });
+            visited += 1 + if has_filters(request) { count as usize } else { 0 };
+            read.matching = Some(self.count_matching(request, *upto, count));
+            read.count = Some(count);
+            deferred.counted += 1;
+        }
+        deferred.counted == deferred.reads.len()
+    }
+
     /// Like [`Self::begin_chunked`], for a command's deferred response. Returns one cursor per list
     /// in [`KeyspaceResponse::key_lists`].
     pub fn begin_deferred(
         &self,
-        deferred: DeferredResponse,
+        deferred: &DeferredResponse,
         mut bytes: usize,
     ) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
-        let DeferredResponse { mut response, reads } = deferred;
-        let begin = |(list, read): (KeyList<'_>, _)| {
-            let Some(DeferredRead { request, upto, count }) = read else {
-                return Ok(RangeCursor::done());
-            };
-            self.check_readable(upto)?;
-            let (mut cursor, more) = self.open_cursor(&request, upto, count);
-            match list.more {
-                Some(flag) => *flag = more,
-                None => cursor.is_prev_kvs = true,
+        let mut response = deferred.response.clone();
+        let mut lists = response.key_lists();
+        let mut cursors = alloc::vec![RangeCursor::done(); lists.len()];
+        for (position, read) in &deferred.reads {
+            self.check_readable(read.upto)?;
+            let (result, mut cursor) = self.begin_range(read, &mut bytes)?;
+            match &mut lists[*position] {
+                KeyList::Range(range) => {
+                    **range = RangeResult { revision: range.revision, ..result }
+                }
+                list => {
+                    cursor.is_prev_kvs = matches!(list, KeyList::Deleted(_));
+                    list.append(result.kvs);
+                }
             }
-            *list.kvs = self.next_chunk(&mut cursor, bytes)?;
-            bytes = bytes.saturating_sub(kvs_bytes(list.kvs.iter()));
-            Ok(cursor)
-        };
-        let cursors = response
-            .key_lists()
-            .into_iter()
-            .zip(reads)
-            .map(begin)
-            .collect::<Result<_, KeyspaceError>>()?;
+            cursors[*position] = cursor;
+        }
         Ok((response, cursors))
     }
 
-    /// Returns a cursor for a range of `count` keys, and whether the limit truncates it.
-    fn open_cursor(
+    /// Reads the first keys of a range, and deducts their cost from `bytes`.
+    fn begin_range(
         &self,
-        request: &RangeRequest,
-        upto: Revision,
-        count: i64,
-    ) -> (RangeCursor, bool) {
+        DeferredRead { request, upto, count, matching }: &DeferredRead,
+        bytes: &mut usize,
+    ) -> Result<(RangeResult, RangeCursor), KeyspaceError> {
+        let upto = *upto;
+        let range = KeyRange::new(&request.key, &request.range_end);
+        let count = count.unwrap_or_else(|| self.index.count(range, upto.main));
+        let count_matching =
+            || matching.unwrap_or_else(|| self.count_matching(request, upto, count));
+        let mut sorted_keys = 0;
         let (keys, matching) = if request.count_only || request.is_in_key_order() {
-            let range = KeyRange::new(&request.key, &request.range_end);
             let end = if let KeyRange::Span(_, end) = range { end.cloned() } else { None };
-            (
-                RemainingKeys::Span { next: request.key.clone(), end },
-                if request.count_only { 0 } else { count as usize },
-            )
-        } else if ListedKeys::suits(request, count as usize) {
-            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
-            (RemainingKeys::Listed(keys), matching)
+            (RemainingKeys::Span { next: request.key.clone(), end }, count_matching())
+        } else if *bytes == 0 {
+            (RemainingKeys::Unsorted(Box::new(request.clone()), count), count_matching())
         } else {
-            let runs = MergedRuns::new(&self.index, request, upto, V::maybe_yield);
-            let matching = runs.matching();
-            (RemainingKeys::Merged(runs), matching)
+            sorted_keys = count as usize;
+            self.sort(request, upto, count)
         };
+
         let remaining = request.effective_limit().unwrap_or(usize::MAX).min(matching);
-        (
-            RangeCursor { keys, upto, remaining, keys_only: request.keys_only, is_prev_kvs: false },
-            remaining < matching,
-        )
+        let keys_only = request.keys_only;
+        let mut cursor = RangeCursor { keys, upto, remaining, keys_only, is_prev_kvs: false };
+        let kvs = self.next_chunk(&mut cursor, *bytes)?;
+
+        // A sort costs one byte per key, which limits the time of many sorts with short results.
+        *bytes = bytes.saturating_sub(kvs_bytes(kvs.iter()) + sorted_keys);
+        if cursor.is_done() {
+            cursor = RangeCursor::done();
+        } else {
+            // The last chunk may have read values that it omits.
+            *bytes = 0;
+        }
+        let more = remaining < matching;
+        Ok((RangeResult { revision: self.revision, kvs, more, count }, cursor))
+    }
+
+    /// The number of keys that a range of `count` keys selects before its limit applies.
+    fn count_matching(&self, request: &RangeRequest, upto: Revision, count: i64) -> usize {
+        if request.count_only {
+            return 0;
+        }
+        if !has_filters(request) {
+            return request.scan_limit().min(count as usize);
+        }
+        let range = KeyRange::new(&request.key, &request.range_end);
+        let histories = self.index.live(range, upto.oldest_read()).inspect(|_| V::maybe_yield());
+        let existing = histories.filter_map(|(_, history)| history.get_upto(upto));
+        existing.filter(|key_rev| passes_filters(request, *key_rev)).count()
+    }
+
+    /// Sorts and filters a range of `count` keys. Also returns the number of matching keys.
+    fn sort(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RemainingKeys, usize) {
+        if ListedKeys::suits(request, count as usize) {
+            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
+            return (RemainingKeys::Listed(keys), matching);
+        }
+        let runs = MergedRuns::new(&self.index, request, upto, V::maybe_yield);
+        let matching = runs.matching();
+        (RemainingKeys::Merged(runs), matching)
     }
 
     /// Whether this view contains the cursor's revision.
@@ -178,10 +242,14 @@ impl<V: ReadValues> ReadView<V> {
         self.check_readable(cursor.upto).is_ok()
     }
 
-    /// Reading in the middle of a transaction also requires the previous revision.
+    /// Whether `revision` is neither compacted nor in the future.
+    pub fn has_revision(&self, revision: i64) -> bool {
+        self.view().revision_to_read(revision).is_ok()
+    }
+
     fn check_readable(&self, upto: Revision) -> Result<(), KeyspaceError> {
-        let oldest = if upto == Revision::end_of(upto.main) { upto.main } else { upto.main - 1 };
-        self.view().revision_to_read(upto.main).and(self.view().revision_to_read(oldest)).map(drop)
+        let view = self.view();
+        view.revision_to_read(upto.main).and(view.revision_to_read(upto.oldest_read())).map(drop)
     }
 
     /// Reads the next keys of a range, stopping once at least `bytes` have been read.
@@ -256,16 +324,21 @@ impl<V: ReadValues> ReadView<V> {
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
+        if let RemainingKeys::Unsorted(request, count) = &cursor.keys {
+            cursor.keys = self.sort(request, upto, *count).0;
+        }
+
         let span;
         let mut resume_key = None;
         let histories: &mut dyn Iterator<Item = &'a (Bytes, KeyHistory)> = match &mut cursor.keys {
             RemainingKeys::Span { next, end } => {
                 span = (next.clone(), end.clone());
                 resume_key = Some(next);
-                &mut self.index.range(KeyRange::Span(&span.0, span.1.as_ref()))
+                &mut self.index.live(KeyRange::Span(&span.0, span.1.as_ref()), upto.oldest_read())
             }
             RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index)),
             RemainingKeys::Merged(runs) => &mut runs.resume(&self.index, upto, V::maybe_yield),
+            RemainingKeys::Unsorted(..) => unreachable!("the range was just sorted"),
         };
         let found = histories
             .inspect(|_| V::maybe_yield())

@@ -6,6 +6,9 @@
 use super::{Node, SharedMap, child_for};
 use core::ops::AddAssign;
 
+/// Entries of a leaf, and the next leaf's lower bound.
+type LeafAndNext<'a, K, V> = (&'a [(K, V)], Option<&'a K>);
+
 /// The live count of a group of entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct LiveCount {
@@ -41,6 +44,26 @@ impl<K: Ord, V: Counted> SharedMap<K, V> {
         self.0.as_ref().map_or(0, |root| root.sum().alive)
     }
 
+    /// Like [`SharedMap::iter_from`], but skips the subtrees in which no entry has been live since
+    /// revision `since`.
+    pub fn iter_live_from<'a>(
+        &'a self,
+        key: &K,
+        since: i64,
+    ) -> impl Iterator<Item = &'a (K, V)> + use<'a, K, V> {
+        let leaf_from = move |key: &K| self.0.as_ref()?.live_leaf(key, None, since);
+        let (entries, mut next) = leaf_from(key).unwrap_or((&[], None));
+        let mut entries = entries.iter();
+        core::iter::from_fn(move || {
+            entries.next().or_else(|| {
+                let (leaf, after) = leaf_from(next.take()?)?;
+                entries = leaf.iter();
+                next = after;
+                entries.next()
+            })
+        })
+    }
+
     /// The number of entries in `start..end` that were live at revision `at`. `None` if that
     /// requires visiting more than `leaf_budget` leaves.
     pub fn count(
@@ -67,6 +90,27 @@ impl<K: Ord, V: Counted> Node<K, V> {
             Node::Branch(children) => children.iter().for_each(|child| sum += child.count),
         }
         sum
+    }
+
+    /// The entries from `key` on of the first leaf that may have a live one.
+    fn live_leaf<'a>(
+        &'a self,
+        key: &K,
+        next: Option<&'a K>,
+        since: i64,
+    ) -> Option<LeafAndNext<'a, K, V>> {
+        match self {
+            Node::Leaf(entries) => {
+                let rest = &entries[entries.partition_point(|(other, _)| other < key)..];
+                (!rest.is_empty()).then_some((rest, next))
+            }
+            Node::Branch(children) => (child_for(children, key)..children.len())
+                .filter(|&at| children[at].count.alive > 0 || children[at].count.since > since)
+                .find_map(|at| {
+                    let next = children.get(at + 1).map(|child| &child.lower_bound).or(next);
+                    children[at].node.live_leaf(key, next, since)
+                }),
+        }
     }
 
     /// A bound is `None` if the range extends beyond this node on that side.

@@ -202,7 +202,7 @@ impl CallerContext {
         self.write(command, None).await
     }
 
-    /// Like [`Self::submit`]. A command that may read key ranges needs `view`: see
+    /// Like [`Self::submit`]. A command that reads keys needs `view`: see
     /// [`super::reads::deferred`].
     pub(super) async fn write(
         &self,

@@ -67,7 +67,7 @@ pub(crate) struct Budgets {
     pub(crate) calls: Budget,
     /// Bytes of large requests, from their first chunk to the end of their call.
     pub(crate) requests: Budget,
-    /// Slots for commands whose response may be deferred. Each pins a view until a worker starts
+    /// Slots for commands that read ranges of several keys. Each pins a view until a worker starts
     /// the response.
     pub(crate) deferrable: Budget,
     /// Bytes of writes that await their response. They are ahead of another connection's write in

@@ -12,8 +12,10 @@ pub(super) mod streamed;
 pub(super) mod unchecked;
 
 use super::context::{ClientServiceContext, keyspace_error_status, known_error};
+use crate::budget::Budget;
 use crate::request_log::progress;
 use crate::shared::views::{BorrowedView, ReadView};
+use crate::shared::workers::WorkerThreadPool;
 use etcd_wire::error::KnownError;
 use keyspace::{KeyspaceError, Query};
 use std::sync::Arc;
@@ -28,11 +30,7 @@ impl ClientServiceContext {
         query: Query,
         read: impl FnOnce(Arc<ReadView>, &Query) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
-        let (pool, slots) = if query.is_scan() {
-            (&self.workers.scanners, &self.budgets.scanners)
-        } else {
-            (&self.workers.readers, &self.budgets.readers)
-        };
+        let (pool, slots) = self.pool_and_slots(query.is_scan());
         let slot = slots.reserve(1).await;
         let view = self.view().await?.into_owned();
 
@@ -41,6 +39,14 @@ impl ClientServiceContext {
             pool.run(move || (Instant::now(), read(view, &query), slot)).await;
         progress::with(|progress| progress.dequeued = progress.dequeued.or(Some(dequeued)));
         result
+    }
+
+    fn pool_and_slots(&self, is_scan: bool) -> (&WorkerThreadPool, &Budget) {
+        if is_scan {
+            (&self.workers.scanners, &self.budgets.scanners)
+        } else {
+            (&self.workers.readers, &self.budgets.readers)
+        }
     }
 
     /// Returns a view of the local keyspace that is at least as recent as any response this member

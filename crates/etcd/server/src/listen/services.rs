@@ -14,6 +14,7 @@ mod kv;
 mod large_revision;
 mod leaderless;
 mod lease;
+mod listing;
 mod lock;
 pub(super) mod maintenance;
 pub(super) mod methods;
@@ -157,23 +158,38 @@ impl Services {
             "Txn" if is_kv => Box::pin(kv::txn(ctx, request, origin)).await,
             "DeleteRange" if is_kv => Box::pin(kv::delete_range(ctx, request, origin)).await,
             _ => {
-                let CallHandler::Unary(handler) = self.handler(method)? else {
-                    unreachable!("{} is listed as unary", method.path)
-                };
-                let mut request = Request::from_parts(
-                    request.metadata().clone(),
-                    request.extensions().clone(),
-                    request.get_ref().clone(),
-                );
-                request.extensions_mut().insert(ctx.clone());
-                if let Some(origin) = origin {
-                    request.extensions_mut().insert(origin.clone());
+                let call = || self.call_handler(ctx, method, request, origin);
+                if listing::is_listing(method, request.get_ref()) {
+                    return Box::pin(listing::reply(&ctx.budgets, call)).await;
                 }
-                let response =
-                    handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
-                Ok(Reply::Complete(response.get_ref().framed(), None))
+                Ok(Reply::Complete(call().await?, None))
             }
         }
+    }
+
+    /// Calls a generated service, and returns its framed response.
+    async fn call_handler(
+        &self,
+        ctx: &Arc<ClientServiceContext>,
+        method: &Method,
+        request: &Request<Bytes>,
+        origin: Option<&Arc<Origin>>,
+    ) -> Result<Vec<u8>, Status> {
+        let CallHandler::Unary(handler) = self.handler(method)? else {
+            unreachable!("{} is listed as unary", method.path)
+        };
+        let mut request = Request::from_parts(
+            request.metadata().clone(),
+            request.extensions().clone(),
+            request.get_ref().clone(),
+        );
+        request.extensions_mut().insert(ctx.clone());
+        if let Some(origin) = origin {
+            request.extensions_mut().insert(origin.clone());
+        }
+        let response =
+            handler(request).await.map_err(|status| name_if_unsupported(status, method))?;
+        Ok(response.get_ref().framed())
     }
 
     /// Starts a streaming call, and charges it to its connection's budget.

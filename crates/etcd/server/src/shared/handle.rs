@@ -30,7 +30,7 @@ pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 pub(crate) type RequestOutcome = replica::RequestResult<KeyspaceResult>;
 
 /// Receives the result of a transaction whenever this member applies it, even after its call has
-/// ended. Large reads are left out.
+/// ended. Its reads may be left out.
 pub(crate) type ResultSender = mpsc::UnboundedSender<TxnResult>;
 
 /// A request and its response channel.
@@ -53,7 +53,7 @@ pub(crate) struct ReplicaRequest {
 pub(crate) enum Operation {
     /// A command to propose.
     Write(Command),
-    /// A write that may also read ranges. If its response is deferred, the read view is sent first.
+    /// A write that may also read keys. If its response is deferred, the read view is sent first.
     DeferrableWrite(Command, ViewSender),
     /// A linearizable read.
     Read(Query),

@@ -16,9 +16,9 @@ use storage::RecoveredLogMetadata;
 
 /// Batch size for reading the start of the log.
 const READ_BYTES: usize = 1 << 20;
-/// Maximum number of keys in a range that the state machine reads inline for a command. Larger
-/// ranges are deferred entirely to a worker.
-const UNDEFERRED_KEYS_MAX: usize = 16;
+/// Maximum bytes that the state machine reads for a command's response: the memory that a call is
+/// charged anyway. Further reads are deferred to a worker.
+const UNDEFERRED_BYTES_MAX: usize = 4 << 10;
 
 /// Recovers the membership.
 pub(crate) fn recover(
@@ -102,7 +102,7 @@ pub(crate) fn member(
              through a Go member, or the memberships diverge"
         );
     }
-    machine.defer_reads_above(UNDEFERRED_KEYS_MAX);
+    machine.defer_reads_above(UNDEFERRED_BYTES_MAX);
 
     let last = Position::new(log.terms.last().map_or(log.base.epoch, |&(_, term)| term), log.last);
     machine.ignore_logins_through(last.max(log.lost.unwrap_or(last)));

@@ -23,7 +23,9 @@ use super::pages::{CheckedPages, FORMAT, PagesOpenError};
 use super::removals::continues_run;
 use super::survey::DataFileSurvey;
 use bytes::Bytes;
-use keyspace::{FlushBatch, KeyChangeList, Revision, SnapshotHead, UnwrittenChanges, row};
+use keyspace::{
+    FlushBatch, KeyChange, KeyChangeList, KeyValue, Revision, SnapshotHead, UnwrittenChanges, row,
+};
 use redb::{
     Builder, Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, Table,
     TableDefinition, WriteTransaction,
@@ -420,10 +422,42 @@ impl<'t> Tables<'t> {
         changes: &KeyChangeList,
         totals: &mut DataTotals,
     ) -> Result<(), redb::Error> {
-        let rows: Vec<_> = changes.iter().map(|(at, change)| (revision_key(*at), change)).collect();
-        totals.bytes += packing::append(&mut self.changes, &rows)?;
-        totals.changes += rows.len() as u64;
+        // Limits the repeated values and the list of rows that are in memory at once.
+        const LOADED_BYTES_MAX: usize = 2 << 20;
+        let mut remaining = changes.iter().peekable();
+        while remaining.peek().is_some() {
+            let mut batch = Vec::new();
+            let mut loaded = Vec::new();
+            let mut loaded_bytes = 0;
+            while loaded_bytes < LOADED_BYTES_MAX
+                && let Some((at, change)) = remaining.next()
+            {
+                if let (KeyChange::Put(kv), Some(source)) = (change, changes.value_source(*at)) {
+                    let value = self.value_at(source)?;
+                    loaded_bytes += value.len();
+                    loaded.push((batch.len(), KeyChange::Put(KeyValue { value, ..kv.clone() })));
+                }
+                batch.push((revision_key(*at), change));
+                loaded_bytes += size_of::<packing::NewRow<'_>>();
+            }
+
+            for (position, change) in &loaded {
+                batch[*position].1 = change;
+            }
+            totals.bytes += packing::append(&mut self.changes, &batch)?;
+            totals.changes += batch.len() as u64;
+        }
         Ok(())
+    }
+
+    /// The value of the put at `at`.
+    fn value_at(&self, at: Revision) -> Result<Bytes, redb::Error> {
+        let found = self.changes.get(revision_key(at))?;
+        match found.and_then(|found| row::decode_change(at, Bytes::copy_from_slice(found.value())))
+        {
+            Some(KeyChange::Put(kv)) => Ok(kv.value),
+            _ => Err(redb::Error::Corrupted(format!("the put at revision {at} is missing"))),
+        }
     }
 
     fn put_marks(&mut self, marks: &mut marks::IndexMarksRowBuilder) -> Result<(), redb::Error> {

@@ -32,6 +32,29 @@ impl FrozenValues {
         FrozenValues { view: Arc::new(view), memory, first_error: Arc::default() }
     }
 
+    /// The changes in memory, starting at `from`.
+    pub(super) fn recent(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+        self.memory.range(from).map(|(at, change)| (*at, self.with_value(*at, change)))
+    }
+
+    /// Completes a change from memory, which may refer to an earlier value.
+    fn with_value(&self, at: Revision, change: &KeyChange) -> KeyChange {
+        let (KeyChange::Put(kv), Some(mut source)) = (change, self.memory.value_source(at)) else {
+            return change.clone();
+        };
+        // A source that is being flushed may itself refer to one that is in the file.
+        source = self.memory.value_source(source).unwrap_or(source);
+        let value = match self.view.get(source) {
+            Ok(KeyChange::Put(previous)) => previous.value,
+            other => {
+                let file = self.view.file();
+                self.record_error(other.err().unwrap_or_else(|| file.invalid_row("a put")));
+                Default::default()
+            }
+        };
+        KeyChange::Put(KeyValue { value, ..kv.clone() })
+    }
+
     pub(super) fn record_error(&self, error: DataError) {
         self.first_error.error.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
         self.first_error.is_set.store(true, Ordering::Release);
@@ -49,7 +72,7 @@ impl FrozenValues {
 impl ReadValues for FrozenValues {
     fn get(&self, revision: Revision) -> Option<KeyChange> {
         if revision > self.memory.floor() {
-            return self.memory.get(revision).cloned();
+            return self.memory.get(revision).map(|change| self.with_value(revision, change));
         }
         match self.view.get(revision) {
             Ok(change) => Some(change),
@@ -90,7 +113,7 @@ impl ReadValues for FrozenValues {
         };
         move |revision| {
             if revision > self.memory.floor() {
-                return self.memory.get(revision).cloned();
+                return self.memory.get(revision).map(|change| self.with_value(revision, change));
             }
             Some(file.get(revision).unwrap_or_else(|error| {
                 self.record_error(error);
@@ -106,8 +129,8 @@ impl ReadValues for FrozenValues {
         } else {
             self.view.rows(from, floor).map_err(|error| self.record_error(error)).ok()
         };
-        let recent = self.memory.range(from).inspect(|(_, change)| pace(change.bytes() as usize));
-        OnDiskChangesIter { values: self, rows }.chain(recent.cloned())
+        let recent = self.recent(from).inspect(|(_, change)| pace(change.bytes() as usize));
+        OnDiskChangesIter { values: self, rows }.chain(recent)
     }
 
     fn maybe_yield() {

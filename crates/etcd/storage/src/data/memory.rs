@@ -10,6 +10,8 @@ const CACHED_CHANGES_MAX: usize = 10_000;
 #[derive(Clone, Default)]
 pub(super) struct RecentChanges {
     changes: SharedMap<Revision, KeyChange>,
+    /// For each put that is held without its value, the earlier put that has it.
+    value_sources: SharedMap<Revision, Revision>,
     count: usize,
     bytes: usize,
     /// All changes after this revision are in memory.
@@ -42,7 +44,16 @@ impl RecentChanges {
         bytes
     }
 
-    /// The change at `at`, which must be after the floor.
+    /// Records that the put at `at` lacks its value, which is that of the put at `source`.
+    pub(super) fn set_value_source(&mut self, at: Revision, source: Revision) {
+        self.value_sources.insert(&at, source);
+    }
+
+    pub(super) fn value_source(&self, at: Revision) -> Option<Revision> {
+        self.value_sources.get(&at).map(|&(_, source)| source)
+    }
+
+    /// The change at `at`, which must be after the floor. A put may lack its value.
     pub(super) fn get(&self, at: Revision) -> Option<&KeyChange> {
         self.changes.get(&at).map(|(_, change)| change)
     }
@@ -55,30 +66,39 @@ impl RecentChanges {
         }
     }
 
-    /// Iterates over the changes starting at `from`.
+    /// Iterates over the changes starting at `from`. A put may lack its value.
     pub(super) fn range(&self, from: Revision) -> impl Iterator<Item = &(Revision, KeyChange)> {
         self.changes.iter_from(&from)
     }
 
     /// Like [`RecentChanges::range`], but shares the changes with another thread without copying.
     pub(super) fn share(&self, from: Revision) -> KeyChangeList {
-        KeyChangeList::shared_with(&self.changes, from)
+        KeyChangeList::shared_with(&self.changes, &self.value_sources, from)
     }
 
     /// Evicts the oldest changes, up to `durable`, until at most `bytes_max` bytes and
-    /// [`CACHED_CHANGES_MAX`] changes remain.
+    /// [`CACHED_CHANGES_MAX`] changes remain. No durable put without its value remains, because the
+    /// file may have lost its source.
     pub(super) fn evict(&mut self, durable: Revision, bytes_max: usize) {
-        let is_over_limit = |count, bytes| count > CACHED_CHANGES_MAX || bytes > bytes_max;
+        let mut last_incomplete = None;
+        while let Some(&(at, _)) = self.value_sources.first().filter(|(at, _)| *at <= durable) {
+            self.value_sources.edit(&at, |leaf| leaf.entries.remove(leaf.at));
+            last_incomplete = Some(at);
+        }
+
+        let must_evict = |at: Revision, count, bytes| {
+            let is_over_limit = count > CACHED_CHANGES_MAX || bytes > bytes_max;
+            at <= durable && is_over_limit || Some(at) <= last_incomplete
+        };
         while let Some(&(first, _)) = self.changes.first()
-            && first <= durable
-            && is_over_limit(self.count, self.bytes)
+            && must_evict(first, self.count, self.bytes)
         {
             self.changes.edit(&first, |leaf| {
                 let mut count = 0;
                 while let Some((at, change)) = leaf
                     .entries
                     .get(count)
-                    .filter(|(at, _)| *at <= durable && is_over_limit(self.count, self.bytes))
+                    .filter(|(at, _)| must_evict(*at, self.count, self.bytes))
                 {
                     (self.floor, self.bytes, count) = (*at, self.bytes - size(change), count + 1);
                     self.count -= 1;

@@ -7,7 +7,7 @@ use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
 use super::removals::PendingRemovals;
 use keyspace::{
-    FreezableValueStore, KeyChange, ReadValues, Revision, UnwrittenChanges, ValueStore,
+    FreezableValueStore, KeyChange, KeyValue, ReadValues, Revision, UnwrittenChanges, ValueStore,
 };
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -155,6 +155,27 @@ impl ValueStore for DataValues {
         if self.restoring && self.pending_bytes > self.cache_bytes_max.min(SPILL_BYTES) {
             self.spill();
         }
+    }
+
+    /// Once the unwritten changes exceed the cache, a value that is only in the file stays there,
+    /// and the flush copies it. Its source cannot be removed before that: a sweep frees it only
+    /// after this put, and a flush writes its changes before it removes any.
+    fn put_repeated(&mut self, revision: Revision, mut kv: KeyValue, previous: Revision) {
+        let memory = &self.current.memory;
+        let source = match memory.value_source(previous) {
+            // A sweep may remove `previous` before it is ever written.
+            Some(source) if previous > self.last_submitted => Some(source),
+            Some(_) => Some(previous),
+            // A value in memory is shared at no cost.
+            None => Some(previous).filter(|previous| *previous <= memory.floor()),
+        };
+        if let Some(source) = source
+            && self.unwritten_bytes() > self.cache_bytes_max
+        {
+            self.pending_bytes += std::mem::take(&mut kv.value).len();
+            self.current.memory.set_value_source(revision, source);
+        }
+        self.put(revision, KeyChange::Put(kv));
     }
 
     fn remove(&mut self, revision: Revision) {

@@ -47,6 +47,7 @@ pub(super) struct Replay {
 impl Replay {
     pub(super) fn run(history: History, log: &LogSurvey, dir: &Path) -> Result<Replay> {
         let mut replay = Replay::load(history, dir)?;
+        replay.machine.set_response_awaited(false);
         let mut next = replay.machine.applied().index + 1;
         if replay.has_diverged {
             log.entries

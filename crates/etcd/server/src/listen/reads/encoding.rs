@@ -5,7 +5,9 @@ use crate::listen::context::unexpected_response;
 use etcd_wire::grpc::{Message as _, PREFIX_BYTES};
 use etcd_wire::kv::{self, ResponseHeaderWithoutRevision};
 use etcd_wire::pb::etcdserverpb::response_op::Response;
-use etcd_wire::pb::etcdserverpb::{DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse};
+use etcd_wire::pb::etcdserverpb::{
+    DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp, TxnResponse,
+};
 use etcd_wire::pb::mvccpb;
 use keyspace::{KeyValue, KeyspaceResponse};
 use prost::Message;
@@ -17,15 +19,17 @@ use tonic::Status;
 const KVS: u32 = 2;
 const PREV_KVS: u32 = 3;
 const VALUE: u32 = 5;
-/// Field numbers of `TxnResponse.responses` and of three `ResponseOp` variants.
+/// Field numbers of `TxnResponse.responses` and of the `ResponseOp` variants.
 pub(super) const RESPONSES: u32 = 3;
 pub(super) const RANGE: u32 = 1;
+pub(super) const PUT: u32 = 2;
 pub(super) const DELETION: u32 = 3;
 pub(super) const TXN: u32 = 4;
 
 /// A response that may contain many keys.
 pub(super) enum KvResponse {
     Range(RangeResponse),
+    Put(PutResponse),
     Deletion(DeleteRangeResponse),
     Txn(TxnResponse),
 }
@@ -39,6 +43,7 @@ impl KvResponse {
             KeyspaceResponse::Range(range) => {
                 Ok(KvResponse::Range(kv::range_response(header, range)))
             }
+            KeyspaceResponse::Put(put) => Ok(KvResponse::Put(kv::put_response(header, put))),
             KeyspaceResponse::DeleteRange(deletion) => {
                 Ok(KvResponse::Deletion(kv::delete_range_response(header, deletion)))
             }
@@ -50,6 +55,7 @@ impl KvResponse {
     pub(super) fn encoded_len(&self) -> usize {
         match self {
             KvResponse::Range(range) => range.encoded_len(),
+            KvResponse::Put(put) => put.encoded_len(),
             KvResponse::Deletion(deletion) => deletion.encoded_len(),
             KvResponse::Txn(txn) => txn.encoded_len(),
         }
@@ -59,6 +65,7 @@ impl KvResponse {
     pub(super) fn framed(self) -> Vec<u8> {
         match self {
             KvResponse::Range(range) => framed_range(range),
+            KvResponse::Put(put) => put.framed(),
             KvResponse::Deletion(deletion) => framed(deletion, encode_deletion),
             KvResponse::Txn(txn) => framed(txn, encode_txn),
         }

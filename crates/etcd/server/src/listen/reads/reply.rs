@@ -1,5 +1,5 @@
-//! Builds the reply to a range, a deletion or a transaction: complete if all of its keys have been
-//! read, otherwise streamed.
+//! Builds the reply to a range or a write: complete if all of its keys have been read,
+//! otherwise streamed.
 
 use super::encoding::KvResponse;
 use super::streamed::{PartialResponse, StartedResponse, try_reserve_response};

@@ -97,6 +97,10 @@ pub(crate) struct StreamedResponse {
     view: Option<Arc<ReadView>>,
     outdated_since: Option<Instant>,
     parts: VecDeque<ResponsePart>,
+    /// The memory of `parts`. A transaction may have a hundred thousand.
+    parts_bytes: usize,
+    /// The oldest revision that any part needs.
+    oldest_revision: i64,
     /// Whether the first part is the remainder of a split part.
     is_split: bool,
     encode: EncodeKeys,
@@ -195,6 +199,20 @@ pub(super) fn started_response(
     (response, None, Some(UnreadKeys { view, cursors, reservation, is_write, access: None }))
 }
 
+/// Awaits `progress`. Releases the view if that takes longer than `timeout`.
+pub(super) async fn release_if_stalled<T>(
+    view: &mut Option<Arc<ReadView>>,
+    timeout: Duration,
+    progress: impl Future<Output = T>,
+) -> T {
+    let mut progress = pin!(progress);
+    if let Ok(result) = tokio::time::timeout(timeout, &mut progress).await {
+        return result;
+    }
+    *view = None;
+    progress.await
+}
+
 /// The error for an applied write whose response cannot be completed. A standard etcd error would
 /// imply that the write was rejected.
 pub(crate) fn incomplete_response(cause: &Status) -> Status {
@@ -230,7 +248,13 @@ impl StreamedResponse {
         message_bytes: usize,
     ) -> Self {
         let UnreadKeys { view, reservation, is_write, access, .. } = rest;
+        let revisions = parts.iter().filter_map(|part| match part {
+            ResponsePart::Keys(cursor) => Some(cursor.oldest_revision()),
+            ResponsePart::Encoded(_) => None,
+        });
         StreamedResponse {
+            oldest_revision: revisions.min().expect("a streamed response has unread keys"),
+            parts_bytes: parts.iter().map(ResponsePart::bytes).sum(),
             message_bytes,
             view: Some(view),
             outdated_since: None,
@@ -254,10 +278,8 @@ impl StreamedResponse {
             .await
             .map_err(|error| if self.is_write { incomplete_response(&error) } else { error })?
         {
-            if !self
-                .wait_for_client(ctx.config.response_stall_timeout, sink.send_chunk(chunk))
-                .await
-            {
+            let timeout = ctx.config.response_stall_timeout;
+            if !release_if_stalled(&mut self.view, timeout, sink.send_chunk(chunk)).await {
                 break;
             }
         }
@@ -273,17 +295,18 @@ impl StreamedResponse {
         // place of the previous one.
         let is_split = std::mem::take(&mut self.is_split);
         if !is_split && matches!(self.parts.front(), Some(ResponsePart::Encoded(_))) {
-            self.reservation.resize(self.parts_bytes());
+            self.reservation.resize(self.parts_bytes);
         }
 
-        let mut cursor = match self.parts.pop_front() {
+        let part = self.parts.pop_front().inspect(|part| self.parts_bytes -= part.bytes());
+        let mut cursor = match part {
             None => return Ok(None),
             Some(ResponsePart::Encoded(mut bytes)) => {
                 // The stall timeout is per chunk, so never give a slow client more than one chunk
                 // at a time.
                 self.is_split = bytes.len() > CHUNK_BYTES;
                 if self.is_split {
-                    self.parts.push_front(ResponsePart::Encoded(bytes.split_off(CHUNK_BYTES)));
+                    self.put_back(ResponsePart::Encoded(bytes.split_off(CHUNK_BYTES)));
                 }
                 return Ok(Some(bytes));
             }
@@ -300,24 +323,15 @@ impl StreamedResponse {
         let (chunk, cursor) = next.await?;
 
         if !cursor.is_done() {
-            self.parts.push_front(ResponsePart::Keys(cursor));
+            self.put_back(ResponsePart::Keys(cursor));
         }
-        self.reservation.resize(self.parts_bytes() + chunk.len());
+        self.reservation.resize(self.parts_bytes + chunk.len());
         Ok(Some(chunk))
     }
 
-    fn parts_bytes(&self) -> usize {
-        self.parts.iter().map(ResponsePart::bytes).sum()
-    }
-
-    /// Waits until a chunk is sent. Releases the view if the client stalls.
-    async fn wait_for_client<T>(&mut self, timeout: Duration, sent: impl Future<Output = T>) -> T {
-        let mut sent = pin!(sent);
-        if let Ok(result) = tokio::time::timeout(timeout, &mut sent).await {
-            return result;
-        }
-        self.view = None;
-        sent.await
+    fn put_back(&mut self, part: ResponsePart) {
+        self.parts_bytes += part.bytes();
+        self.parts.push_front(part);
     }
 
     /// The view for the next chunk. Prefers the newest view if it has all needed revisions, so that
@@ -328,12 +342,8 @@ impl StreamedResponse {
         cursor: &RangeCursor,
     ) -> Result<Arc<ReadView>, Status> {
         // Later ranges of a transaction may be at older revisions.
-        let has_all = |view: &ReadView| {
-            view.can_resume(cursor)
-                && self.parts.iter().all(
-                    |part| !matches!(part, ResponsePart::Keys(later) if !view.can_resume(later)),
-                )
-        };
+        let oldest = self.oldest_revision;
+        let has_all = |view: &ReadView| view.can_resume(cursor) && view.has_revision(oldest);
         let view = match (ctx.views.get().map(BorrowedView::into_owned), self.view.take()) {
             (Some(newest), _) if has_all(&newest) => newest,
             (None, Some(current)) => current,

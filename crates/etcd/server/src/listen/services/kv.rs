@@ -125,6 +125,13 @@ pub(super) async fn put(
     check_put(&request).map_err(keyspace_error_status)?;
     check_size(ctx, size)?;
 
+    if request.prev_kv {
+        let command = Command::Put(request);
+        let read = async {
+            Reply::with_keys(ctx, deferred::write(ctx, command, Some(FIRST_BYTES)).await?).await
+        };
+        return Box::pin(read).await;
+    }
     match ctx.write(Command::Put(request), None).await? {
         KeyspaceResponse::Put(response) => {
             Ok(Reply::Complete(kv::put_response(ctx.header(), response).framed(), None))

@@ -56,11 +56,13 @@ struct ApplyInProgress {
 
 /// Small, so that many deletes are applied in several parts.
 const KEYS_PER_PART: usize = 2;
+/// About three small keys, so that many reads are deferred.
+const UNDEFERRED_BYTES_MAX: usize = 400;
 
 impl CheckedKeyspace {
     pub(super) fn new(mut inner: etcd_storage::Machine) -> CheckedKeyspace {
         inner.set_keys_per_step(KEYS_PER_PART);
-        inner.defer_reads_above(KEYS_PER_PART);
+        inner.defer_reads_above(UNDEFERRED_BYTES_MAX);
         CheckedKeyspace {
             inner,
             member: 0,
@@ -126,7 +128,7 @@ impl CheckedKeyspace {
             Ok(KeyspaceResponse::Deferred(deferred)) => self
                 .inner
                 .unswept_view()
-                .begin_deferred(*deferred, usize::MAX)
+                .begin_deferred(&deferred, usize::MAX)
                 .map(|(result, _)| result),
             complete => complete,
         };

@@ -23,10 +23,10 @@ pub(super) fn lay_out(
     PartialResponse { mut first, mut rest }: PartialResponse,
     kind: &'static MessageType,
 ) -> Result<StreamedResponse, Status> {
-    for (list, _) in
+    for (mut list, _) in
         first.key_lists().into_iter().zip(&rest.cursors).filter(|(_, cursor)| !cursor.is_done())
     {
-        list.kvs.push(KeyValue { version: MARKER_VERSION, ..KeyValue::default() });
+        list.append(vec![KeyValue { version: MARKER_VERSION, ..KeyValue::default() }]);
     }
 
     let message = KvResponse::new(header, first)?.framed();
@@ -43,7 +43,7 @@ pub(super) fn lay_out(
     Ok(StreamedResponse::new(rest, parts, encode_keys, message.len()))
 }
 
-/// Encodes keys as a fragment of a JSON array.
+/// Encodes keys as a fragment of a JSON array. A single key also serves as a put's previous one.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let kind = MethodDescriptor::by_path("etcdserverpb.KV/Range")
         .expect("method is defined in the .proto files")

@@ -5,8 +5,9 @@
 //!
 //! ```text
 //!   Range   length │ header │ first keys │ next chunk │ … │ more, count
+//!   Put     length │ header │ previous key
 //!   Delete  length │ header, deleted │ first keys │ next chunk │ …
-//!   Txn     length │ header, succeeded │ lengths │ any of these three │ lengths │ any of these three │ …
+//!   Txn     length │ header, succeeded │ lengths │ any of these │ lengths │ any of these │ …
 //! ```
 
 use super::{PartialResponse, ResponsePart, StreamedResponse};
@@ -14,7 +15,8 @@ use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::response_too_large;
 use crate::listen::reads::check_read;
 use crate::listen::reads::encoding::{
-    DELETION, KvResponse, RANGE, RESPONSES, TXN, encode_deletion, encode_range, encoded_kv_bytes,
+    DELETION, KvResponse, PUT, RANGE, RESPONSES, TXN, encode_deletion, encode_range,
+    encoded_kv_bytes,
 };
 use crate::shared::views::ReadView;
 use bytes::Bytes;
@@ -55,6 +57,7 @@ pub(super) async fn lay_out(
         let measured = &mut measured.into_iter();
         match KvResponse::new(header, first)? {
             KvResponse::Range(range) => writer.range(range, measured),
+            KvResponse::Put(put) => writer.put(&put, measured),
             KvResponse::Deletion(deletion) => writer.deletion(deletion, measured),
             KvResponse::Txn(txn) => writer.txn(txn, measured),
         }
@@ -85,7 +88,7 @@ async fn encoded_bytes(
 }
 
 /// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same
-/// for both.
+/// for both. `PutResponse.prev_kv` has the field number of a range's keys.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
     let kvs = kvs.into_iter().map(Into::into).collect();
     let mut out = Vec::new();
@@ -110,9 +113,8 @@ impl GappedMessageWriter {
                     self.op(DELETION, |op| op.deletion(deletion, measured))
                 }
                 Some(Response::ResponseTxn(txn)) => self.op(TXN, |op| op.txn(txn, measured)),
-                Some(Response::ResponsePut(_)) | None => {
-                    message::encode(RESPONSES, &op, &mut self.tail)
-                }
+                Some(Response::ResponsePut(put)) => self.op(PUT, |op| op.put(&put, measured)),
+                None => message::encode(RESPONSES, &op, &mut self.tail),
             }
         }
     }
@@ -142,6 +144,11 @@ impl GappedMessageWriter {
         encode_range(pb::RangeResponse { more: false, count: 0, ..range }, &mut self.tail);
         self.gap(measured);
         end.encode_raw(&mut self.tail);
+    }
+
+    fn put(&mut self, put: &pb::PutResponse, measured: &mut MeasuredCursors) {
+        put.encode_raw(&mut self.tail);
+        self.gap(measured);
     }
 
     fn deletion(&mut self, deletion: pb::DeleteRangeResponse, measured: &mut MeasuredCursors) {

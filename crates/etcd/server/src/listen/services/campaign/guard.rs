@@ -5,6 +5,7 @@
 //! the deletion is never sent later than Go etcd's: only for a waiting call, to one leader, and
 //! within the request timeout.
 
+use super::range_when_admitted;
 use crate::listen::caller::CallerContext;
 use crate::listen::limits::retry::wait_for_capacity;
 use crate::shared::handle::NoResponse;
@@ -110,11 +111,22 @@ impl Drop for WriteGuard {
 impl AbandonedWrite {
     async fn run(mut self) {
         let Some(result) = self.results.recv().await else { return };
-        let result = if matches!(result.responses[..], [OpResult::Txn(_)]) {
+        let mut result = if matches!(result.responses[..], [OpResult::Txn(_)]) {
             result.unwrapped()
         } else {
             result
         };
+
+        // A successful claim finds at least its own key, unless the read was deferred or skipped.
+        if self.claimed.is_some()
+            && let [_, OpResult::Range(oldest)] = &mut result.responses[..]
+            && oldest.kvs.is_empty()
+        {
+            let request = self.key.oldest_at(result.revision);
+            let Ok(read) = range_when_admitted(&self.ctx, request).await else { return };
+            *oldest = read;
+        }
+
         if let Some(candidate) = self.key.on_abandoned(self.claimed, &result) {
             Withdrawal::new(self.ctx, &self.key, candidate).repeat_among_quorate().await;
         }
