@@ -1,27 +1,18 @@
 //! A server whose election port works, but whose quorum port does not.
 
 use crate::support::single::TestServer;
-use crate::support::{Durable, Simulation, id, millis};
+use crate::support::{Cluster, Durable, ensemble, id, millis, run_until_all_serve};
 use consensus::{Consensus as _, Input, LinkKind, LinkLoss};
 use zab::{Decision, State, StepDownReason, Vote};
 
-fn ensemble(voters: u64) -> Simulation {
-    let mut sim = Simulation::new(voters, 0, 1, |_| {});
-    sim.has_detector = true;
-    sim
-}
-
 /// Blocks the port of an established leader that has logged a proposal which no follower has.
-fn block_leader(voters: u64, cause: LinkLoss) -> Simulation {
-    let mut sim = ensemble(voters);
-    sim.start_all();
-    sim.run_until_all_serve(millis(1_000));
-    let leader = id(voters);
-    assert_eq!(sim.leader(), Some(leader));
-    sim.blocked_ports.insert(leader, cause);
-    assert!(sim.propose(leader));
-    (1..voters).for_each(|follower| sim.break_links(id(follower), leader));
-    sim
+fn block_leader(voters: u64, cause: LinkLoss) -> Cluster {
+    let mut cluster = ensemble(&format!("{voters} detector=on"));
+    assert_eq!(run_until_all_serve(&mut cluster, millis(1_000)), voters);
+    cluster.propose(voters, "x");
+    cluster.block_port(voters, Some(cause));
+    assert_eq!((cluster.log(1).len(), cluster.log(voters).len()), (0, 1));
+    cluster
 }
 
 #[test]
@@ -29,48 +20,40 @@ fn others_replace_a_leader_whose_port_is_blocked() {
     for (voters, cause) in
         [(3, LinkLoss::Lost), (3, LinkLoss::Refused), (5, LinkLoss::Lost), (5, LinkLoss::Refused)]
     {
-        let mut sim = block_leader(voters, cause);
-        sim.run_until_all_serve(millis(5_000));
-        assert_eq!(sim.leader(), Some(id(voters - 1)));
+        let mut cluster = block_leader(voters, cause);
+        assert_eq!(run_until_all_serve(&mut cluster, millis(5_000)), voters - 1);
     }
 }
 
 #[test]
 fn new_ensemble_starts_although_the_best_candidates_are_blocked() {
     for (voters, blocked, timeout_ms) in [(3, 3..=3, 3_000), (5, 4..=5, 50_000)] {
-        let mut sim = ensemble(voters);
-        sim.blocked_ports.extend(blocked.clone().map(|server| (id(server), LinkLoss::Lost)));
-        sim.start_all();
-        sim.run_until_all_serve(millis(timeout_ms));
-        assert_eq!(sim.leader(), Some(id(blocked.start() - 1)));
+        let mut cluster = ensemble(&format!("{voters} detector=on"));
+        blocked.clone().for_each(|server| cluster.block_port(server, Some(LinkLoss::Lost)));
+        assert_eq!(run_until_all_serve(&mut cluster, millis(timeout_ms)), blocked.start() - 1);
     }
 }
 
 #[test]
 fn only_possible_leader_campaigns_again() {
-    let mut sim = block_leader(3, LinkLoss::Refused);
-    sim.crash(id(2));
-    sim.run_for(millis(10_000));
-    assert!(!sim.node(id(1)).zab.serving(), "server 1 is behind, and has no quorum without 3");
-    sim.blocked_ports.clear();
-    sim.run_for(millis(2_500));
-    assert!(sim.node(id(1)).zab.serving());
-    assert_eq!(sim.leader(), Some(id(3)));
+    let mut cluster = block_leader(3, LinkLoss::Refused);
+    cluster.command("kill 2");
+    cluster.run(millis(10_000));
+    assert!(!cluster.core(1).serving(), "server 1 is behind, and has no quorum without 3");
+    cluster.block_port(3, None);
+    assert_eq!(run_until_all_serve(&mut cluster, millis(2_500)), 3);
 }
 
 #[test]
 fn second_leader_waits_for_init_limit_if_all_connections_are_slow() {
-    let mut sim = ensemble(3);
-    sim.blocked_ports.extend((1..=3).map(|server| (id(server), LinkLoss::Lost)));
-    sim.start_all();
-    sim.run_for(millis(20_000));
+    let mut cluster = ensemble("3 detector=on");
+    (1..=3).for_each(|server| cluster.block_port(server, Some(LinkLoss::Lost)));
+    cluster.run(millis(20_000));
     let timed_out = |it: &&Decision| {
         matches!(it, Decision::StoppedLeading { because: StepDownReason::QuorumTimeout { .. }, .. })
     };
-    let timeouts: usize =
-        sim.nodes.values().map(|node| node.decisions.iter().filter(timed_out).count()).sum();
-    assert_eq!(timeouts, 1);
-    assert_eq!(sim.node(id(2)).zab.state(), State::Leading);
+    assert_eq!((1..=3).flat_map(|server| cluster.decisions(server)).filter(timed_out).count(), 1);
+    assert_eq!(cluster.core(2).state(), State::Leading);
 }
 
 #[test]

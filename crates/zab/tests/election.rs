@@ -1,7 +1,7 @@
 //! Tests of Fast Leader Election: rounds, vote ordering, the finalize wait and joining a leader.
 
 use crate::support::single::TestServer;
-use crate::support::{Durable, Simulation, at, entry, id, millis};
+use crate::support::{Durable, at, ensemble, entry, id, millis, run_until_all_serve};
 use consensus::{
     Configuration, Consensus as _, Hierarchy, Input, LinkKind, LinkLoss, NodeId, Output,
 };
@@ -424,91 +424,77 @@ fn leader_without_quorum_steps_down_for_looking_voter() {
 
 #[test]
 fn single_server_elects_itself_immediately() {
-    let mut sim = Simulation::new(1, 0, 1, |_| {});
-    sim.start_all();
-    let start = sim.now;
-    sim.run_until_all_serve(millis(1));
-    assert_eq!(sim.now, start);
-    assert!(sim.propose(id(1)));
-    sim.run();
-    assert_eq!(sim.committed.len(), 1);
+    let mut cluster = ensemble("1");
+    run_until_all_serve(&mut cluster, millis(0));
+    cluster.propose(1, "x");
+    assert_eq!(cluster.data(1), ["x"]);
 }
 
 #[test]
 fn cold_start_and_failover_need_no_timeout() {
-    let mut sim = Simulation::new(3, 1, 1, |_| {});
-    sim.start_all();
-    let start = sim.now;
-    sim.run_until_all_serve(millis(1_000));
-    assert_eq!(
-        (sim.leader(), sim.now),
-        (Some(id(3)), start),
-        "no finalize wait once all have voted"
-    );
-    sim.propose(id(3));
-    sim.run();
-    sim.crash(id(3));
-    sim.run_for(millis(1));
-    assert_eq!(sim.leader(), Some(id(2)), "{}", sim.describe());
-    assert_eq!(sim.leaders.len(), 2);
-    sim.propose(id(2));
-    sim.run_for(millis(500));
-    assert!(sim.nodes[&id(4)].zab.serving(), "{}", sim.describe());
+    let mut cluster = ensemble("4 observers=1");
+    cluster.run(millis(0));
+    assert_eq!(cluster.leader(), Some(3), "no finalize wait once all have voted");
+    assert!((1..=4).all(|server| cluster.core(server).serving()));
+    cluster.propose(3, "a");
+    cluster.settle();
+
+    cluster.command("kill 3");
+    cluster.run(millis(1));
+    assert_eq!((cluster.leader(), cluster.core(2).established()), (Some(2), Some(2)));
+    cluster.propose(2, "b");
+    cluster.run(millis(500));
+    assert!(cluster.core(4).serving());
+
     // The old leader rejoins as a follower, despite having the largest id.
-    sim.start(id(3));
-    sim.run_until_all_serve(millis(1_000));
-    assert_eq!(sim.leader(), Some(id(2)));
-    sim.assert_all_equal();
+    cluster.command("restart 3");
+    assert_eq!(run_until_all_serve(&mut cluster, millis(1_000)), 2);
+    assert!((1..=4).all(|server| cluster.applied(server) == at(2, 1)));
 }
 
 #[test]
 fn newer_zxid_beats_larger_id() {
-    let mut sim = Simulation::new(3, 0, 1, |_| {});
-    let log = vec![entry(1, 1, "a"), entry(1, 2, "b")];
-    sim.disks.insert(id(1), Durable::with(1, log.clone()));
-    sim.disks.insert(id(3), Durable::with(1, log[..1].to_vec()));
-    sim.start_all();
-    sim.run_until_all_serve(millis(1_000));
-    assert_eq!(sim.leader(), Some(id(1)));
-    sim.assert_all_equal();
-    assert_eq!(sim.committed.last().map(|entry| entry.position), Some(at(1, 2)));
+    let mut cluster = ensemble("3");
+    for command in ["log 1 1x2", "log 3 1x1"] {
+        cluster.command(command);
+    }
+    assert_eq!(run_until_all_serve(&mut cluster, millis(1_000)), 1);
+    assert!((1..=3).all(|server| cluster.applied(server) == at(1, 2)));
 }
 
 #[test]
 fn leadership_requires_a_majority() {
-    let mut sim = Simulation::new(4, 0, 1, |_| {});
-    for peer in [1, 2] {
-        sim.start(id(peer));
+    let mut cluster = ensemble("4");
+    for command in ["crash 3 4", "drop from=3", "drop from=4", "run 5s"] {
+        cluster.command(command);
     }
-    sim.run_for(millis(5_000));
-    assert_eq!(sim.leader(), None);
-    sim.start(id(3));
-    sim.run_for(millis(1_000));
-    assert_eq!(sim.leader(), Some(id(3)));
-    sim.crash(id(1));
-    sim.run_for(millis(5_000));
-    assert_eq!(sim.leader(), None, "two of four is not a majority");
+    assert_eq!(cluster.leader(), None);
+    cluster.command("restart 3");
+    cluster.run(millis(1_000));
+    assert_eq!(cluster.leader(), Some(3));
+    cluster.command("kill 1");
+    cluster.run(millis(5_000));
+    assert_eq!(cluster.leader(), None, "two of four is not a majority");
 }
 
 #[test]
 fn leadership_transfer_is_immediate() {
-    let mut sim = Simulation::new(3, 0, 1, |_| {});
-    sim.start_all();
-    sim.run_until_all_serve(millis(1_000));
-    sim.propose(id(3));
-    sim.run();
-    let start = sim.now;
-    sim.step(id(3), Input::TransferLeadership { to: None });
-    sim.run_until_all_serve(millis(1_000));
-    assert_eq!((sim.leader(), sim.now), (Some(id(2)), start));
-    sim.step(id(2), Input::TransferLeadership { to: Some(id(1)) });
-    sim.run_until_all_serve(millis(1_000));
-    assert_eq!(sim.leader(), Some(id(1)), "the target wins despite its id");
-    let is_dropped = |output: &crate::support::Out| matches!(output, Output::Drop { .. });
-    let mut out = Vec::new();
-    let now = sim.now;
-    sim.node(id(3)).zab.step(now, Input::TransferLeadership { to: Some(id(9)) }, &mut out);
-    assert!(out.iter().any(is_dropped));
+    let mut cluster = ensemble("3");
+    run_until_all_serve(&mut cluster, millis(1_000));
+    cluster.propose(3, "x");
+    cluster.settle();
+    cluster.command("transfer 3");
+    assert_eq!(run_until_all_serve(&mut cluster, millis(0)), 2);
+    cluster.command("transfer 2 1");
+    assert_eq!(
+        run_until_all_serve(&mut cluster, millis(1_000)),
+        1,
+        "the target wins despite its id"
+    );
+
+    let before = cluster.outputs(3).len();
+    cluster.command("transfer 3 9");
+    assert!(cluster.outputs(3)[before..].iter().any(|it| matches!(it, Output::Drop { .. })));
 }
 
 #[test]

@@ -213,7 +213,7 @@ fn new_epoch_gets_the_real_history_despite_a_snapshot_request() {
 #[test]
 fn leader_sends_snapshot_after_failing_to_read_its_log() {
     let mut durable = Durable::with(4, (1..=4).map(|index| entry(4, index, "x")).collect());
-    durable.snapshot = (at(4, 4), durable.log.clone());
+    durable.snapshot = at(4, 4);
     let mut server = TestServer::new(LEADER, 3, 0, &durable, 0);
     let epoch = server.lead_with(FOLLOWER, 4, Some(at(4, 1)));
     for entries in [vec![entry(4, 1, "x")], Vec::new()] {

@@ -195,7 +195,7 @@ fn proposals_are_buffered_during_snapshot_install() {
 #[test]
 fn trunc_of_applied_entries_triggers_snapshot_request() {
     let mut durable = disk();
-    durable.snapshot = (at(4, 2), durable.log.clone());
+    durable.snapshot = at(4, 2);
     let mut server = TestServer::new(1, 3, 0, &durable, 9);
     server.follow_in_epoch(3, 5);
     server.receive(3, Packet::Truncate { to: at(4, 1) });

@@ -36,12 +36,14 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
             else {
                 continue;
             };
-            if !may_depend(layer(manifest), layer(path)) {
+            let is_dev = dependency["kind"] == "dev";
+            if !(may_depend(layer(manifest), layer(path)) || is_dev && may_test_with(name, target))
+            {
                 errors.push(format!(
                     "{name} must not depend on {target}: see the layers in ARCHITECTURE.md"
                 ));
             }
-            if dependency["kind"] == "dev" {
+            if is_dev {
                 continue;
             }
             if !may_link(name, target) {
@@ -96,6 +98,11 @@ fn may_depend(from: &str, to: &str) -> bool {
         "tools" | "quorate" | "fuzz" | "xtask" => true,
         _ => false,
     }
+}
+
+/// The protocols' cluster tests run on the scripts' driver.
+fn may_test_with(name: &str, target: &str) -> bool {
+    ["raft", "zab"].contains(&name) && target == "script"
 }
 
 /// Only its command line links the simulator, so the server binary cannot depend on it through
@@ -163,6 +170,12 @@ mod tests {
         ] {
             assert!(!allows_path(from, "crates/tools/sim"), "{from}");
         }
+    }
+
+    #[test]
+    fn only_the_protocols_test_with_the_scripts() {
+        assert!(may_test_with("raft", "script") && may_test_with("zab", "script"));
+        assert!(!may_test_with("consensus", "script") && !may_test_with("raft", "sim"));
     }
 
     #[test]

@@ -83,9 +83,9 @@ impl Disk {
 
     /// Saves a snapshot and compacts the log up to and including `compact_index`.
     pub(crate) fn save(&mut self, snapshot: SavedSnapshot, compact_index: u64) {
+        self.synced.compact(compact_index, snapshot.metadata.position);
+        self.written.compact(compact_index, snapshot.metadata.position);
         self.snapshot = Some(snapshot);
-        self.synced.compact(compact_index);
-        self.written.compact(compact_index);
     }
 
     /// Replaces the entire log with a peer's snapshot.
@@ -141,10 +141,10 @@ impl DiskImage {
         }
     }
 
-    fn compact(&mut self, compact_index: u64) {
-        if let Some(at) =
-            self.entries.iter().position(|entry| entry.position.index == compact_index)
-        {
+    /// Zab's indexes repeat in each epoch, so one may also match an entry after the `snapshot`.
+    fn compact(&mut self, compact_index: u64, snapshot: Position) {
+        let mut covered = self.entries.iter().take_while(|entry| entry.position <= snapshot);
+        if let Some(at) = covered.position(|entry| entry.position.index == compact_index) {
             self.base = self.entries[at].position;
             self.entries.drain(..=at);
         }
@@ -171,6 +171,14 @@ mod tests {
             hard_state: None,
             append: Some(Append { after, entries }),
         }
+    }
+
+    #[test]
+    fn compaction_keeps_a_later_entry_with_the_same_index() {
+        let base = Position::new(1, 1);
+        let mut log = DiskImage { base, entries: vec![entry(2, 1)], ..DiskImage::default() };
+        log.compact(1, base);
+        assert_eq!(log.entries, [entry(2, 1)]);
     }
 
     #[test]

@@ -1,4 +1,7 @@
 //! Invariants that are checked after every command, against a record kept outside the members.
+//!
+//! These are for clusters without replicas, which the `checker` crate cannot follow: it knows no
+//! joint consensus, no log that a script wrote, and no history that is allowed to fork.
 
 use crate::disk::DiskImage;
 use crate::display;
@@ -21,8 +24,8 @@ pub(crate) struct InvariantChecker {
     /// The last position that was verified as synced on a quorum when a member reported it
     /// committed.
     verified_commit: Position,
-    /// Whether a disk was lost.
-    pub(crate) disk_lost: bool,
+    /// The last synced position of each disk that was lost. A leader may still count it.
+    pub(crate) lost_disks: SmallMap<NodeId, Position>,
     /// Whether the members' histories may differ, so that they are not compared.
     pub(crate) allows_fork: bool,
 }
@@ -118,9 +121,9 @@ impl fmt::Display for Violation {
 impl Error for Violation {}
 
 impl InvariantChecker {
-    /// Number of committed entries.
-    pub(crate) fn committed(&self) -> usize {
-        self.committed.len()
+    /// Every committed entry, in order.
+    pub(crate) fn committed(&self) -> &[Entry] {
+        &self.committed
     }
 
     /// Among the first `upto` committed entries, returns the oldest one missing from a state
@@ -136,10 +139,10 @@ impl InvariantChecker {
     }
 
     /// Clears the recorded hard state of a member that lost its disk.
-    pub(crate) fn forget(&mut self, member: NodeId) {
+    pub(crate) fn forget(&mut self, member: NodeId, last: Position) {
         self.votes.retain(|(voter, _), _| *voter != member);
         self.epochs.remove(&member);
-        self.disk_lost = true;
+        self.lost_disks.insert(member, last);
     }
 
     /// Checks Election Safety and Leader Completeness for a new leader.
@@ -155,6 +158,11 @@ impl InvariantChecker {
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
+        }
+
+        // Delayed votes can elect the leader of an epoch that a later one has already superseded.
+        if self.leaders.keys().any(|&other| other > epoch) {
+            return Ok(());
         }
         match self.committed.iter().find(|entry| !log.contains(entry.position)) {
             Some(entry) => {
@@ -220,7 +228,14 @@ impl InvariantChecker {
             return Ok(());
         }
         self.verified_commit = position;
-        if members.is_quorum(|id| synced.get(&id).is_some_and(|log| log.contains(position))) {
+        let has_synced = |id| {
+            synced.get(&id).is_some_and(|log| log.contains(position))
+                || self
+                    .lost_disks
+                    .get(&id)
+                    .is_some_and(|last| last.epoch == position.epoch && *last >= position)
+        };
+        if members.is_quorum(has_synced) {
             Ok(())
         } else {
             Err(Violation::NotOnQuorum { member, position })

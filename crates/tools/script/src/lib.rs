@@ -28,7 +28,7 @@
 //!
 //! | Setup | |
 //! |---|---|
-//! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. `detector=on` enables `suspect`; `detector=probes` also runs the failure detectors. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on boundreads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 group.1="1:2:3" weight.1=0` |
+//! | `cluster 3 [key=value…]` | creates followers 1 to 3. `1=150ms` fixes the election timer of 1; by default, higher ids wait longer. `detector=on` enables `suspect`; `detector=probes` also runs the failure detectors. Raft: `election=1000ms heartbeat=100ms prevote=off checkquorum=off lease=off early=off leasereads=on boundreads=on inflight=2 bytes=64 cache=64`. Zab: `observers=1 masters=on tick=2000ms init=10 sync=5 finalize=200ms early=off history=64 readonly=200ms group.1="1:2:3" weight.1=0` |
 //! | `cluster 3 replica=on [seed=7] [originals="2 3"]` | see [below](#clusters-with-replicas). `seed` selects the production's random timers |
 //! | `log 1 1x3 4x2 [term=5]` (Zab: `epoch=5`) | sets the initial log of 1: three entries of term 1, then two of term 4 |
 //! | `java 3` | Zab: 3 opens its quorum port only while it leads, and its running peers recognize it as a Java server |
@@ -114,6 +114,10 @@
 //! and command. For a silent `(command)`, it keeps the final state and the members' decisions.
 //! `quorate lab` displays recordings in a browser. Recording does not affect a script's output.
 //!
+//! # Tests in Rust
+//!
+//! The tests of `raft` and `zab` drive the same members through a [`Cluster`].
+//!
 //! # Connection-oriented links
 //!
 //! Zab explicitly opens and closes the connection between a leader and a learner. When the
@@ -130,6 +134,7 @@
 
 mod args;
 mod client;
+mod cluster;
 mod command;
 mod commands;
 mod disk;
@@ -157,10 +162,12 @@ mod world;
 mod zab;
 
 pub use args::{Args, BadArgument};
+pub use cluster::Cluster;
 pub use command::{Argument, Command, SyntaxError};
 pub use disk::DiskImage;
 pub use invariant::Violation;
 pub use members::ClusterMembership;
+pub use network::InFlight;
 pub use player::{Player, ScriptFailure, ScriptLimits, raft_player, zab_player};
 pub use protocol::{CommandResult, Protocol, RecoveredState};
 pub use raft::Raft;

@@ -37,6 +37,9 @@ impl<P: Protocol> World<P> {
         link: LinkKind,
         inputs: &mut VecDeque<Input<P::Message>>,
     ) -> CommandResult {
+        if self.member(peer)?.port_failure == Some(LinkLoss::Lost) {
+            return Ok(());
+        }
         let listening = self.member(peer)?.is_listening();
         let reachable = self.network.can_reach(id, peer)
             && self.network.can_reach(peer, id)

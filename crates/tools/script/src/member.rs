@@ -7,7 +7,9 @@ use crate::protocol::{Protocol, RecoveredState};
 use crate::replicated::Host;
 use crate::reports;
 use checker::{CheckedCore, SharedChecker, Standing};
-use consensus::{Configuration, Consensus, EntryKind, Instant, NodeId, Position, Role};
+use consensus::{
+    Configuration, Consensus, EntryKind, Instant, LinkLoss, NodeId, Output, Position, Role,
+};
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
 use replica::Options;
@@ -30,6 +32,8 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) is_powered_off: bool,
     /// Whether the process accepts connection-oriented links only while it leads.
     pub(crate) listens_only_as_leader: bool,
+    /// How an attempt to open such a link fails. `Lost` means that it gets no response.
+    pub(crate) port_failure: Option<LinkLoss>,
     pub(crate) disk: Disk,
     pub(crate) machine: StateMachine,
     /// A snapshot received from a peer but not yet installed.
@@ -57,6 +61,8 @@ pub(crate) struct Member<P: Protocol> {
     pub(crate) last_leader_epoch: Option<u64>,
     /// The last commit position that the core reported.
     pub(crate) committed: Position,
+    /// The outputs since the process started, if the world keeps them.
+    pub(crate) outputs: Vec<Output<P::Message, P::Decision>>,
 }
 
 /// A running protocol core.
@@ -114,6 +120,7 @@ impl<P: Protocol> Member<P> {
             paused: false,
             is_powered_off: false,
             listens_only_as_leader: false,
+            port_failure: None,
             disk: Disk::default(),
             machine: StateMachine::default(),
             received_snapshot: None,
@@ -130,6 +137,7 @@ impl<P: Protocol> Member<P> {
             epoch: 0,
             last_leader_epoch: None,
             committed: Position::ZERO,
+            outputs: Vec::new(),
         }
     }
 
@@ -167,6 +175,7 @@ impl<P: Protocol> Member<P> {
 
         self.imitation = self.is_original.then(P::Imitation::default);
         self.paused = false;
+        self.outputs.clear();
         self.unreported_install = None;
         self.is_powered_off = false;
         self.prober = Prober::default();
@@ -291,7 +300,9 @@ impl<P: Protocol> Member<P> {
 
     /// Whether the process accepts connection-oriented links.
     pub(crate) fn is_listening(&self) -> bool {
-        self.process.is_some() && (!self.listens_only_as_leader || self.role == Role::Leader)
+        self.process.is_some()
+            && self.port_failure.is_none()
+            && (!self.listens_only_as_leader || self.role == Role::Leader)
     }
 
     /// Returns the protocol core. Panics if the process is down, which callers check first.

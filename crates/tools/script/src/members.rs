@@ -11,9 +11,9 @@ use std::error::Error;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct ClusterMembership {
     /// The current configuration, or the incoming one during joint consensus.
-    pub(crate) new: Configuration,
+    pub new: Configuration,
     /// The outgoing voters during joint consensus, otherwise empty.
-    pub(crate) old: BTreeSet<NodeId>,
+    pub old: BTreeSet<NodeId>,
 }
 
 impl ClusterMembership {

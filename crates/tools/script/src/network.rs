@@ -19,10 +19,10 @@ pub(crate) struct Network<P: Protocol> {
 }
 
 /// A message in flight.
-pub(crate) struct InFlight<P: Protocol> {
-    pub(crate) from: NodeId,
-    pub(crate) to: NodeId,
-    pub(crate) message: P::Message,
+pub struct InFlight<P: Protocol> {
+    pub from: NodeId,
+    pub to: NodeId,
+    pub message: P::Message,
     /// Protocol-specific data sent with the message.
     pub(crate) attachment: P::Attachment,
     /// The snapshot payload of a snapshot message.
@@ -72,7 +72,10 @@ impl<P: Protocol> Network<P> {
     }
 
     /// Removes the oldest message that matches `predicate`.
-    pub(crate) fn take(&mut self, predicate: impl Fn(&InFlight<P>) -> bool) -> Option<InFlight<P>> {
+    pub(crate) fn take(
+        &mut self,
+        predicate: impl FnMut(&InFlight<P>) -> bool,
+    ) -> Option<InFlight<P>> {
         let at = self.in_flight.iter().position(predicate)?;
         self.in_flight.remove(at)
     }

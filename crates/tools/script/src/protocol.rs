@@ -28,6 +28,8 @@ pub trait Protocol: Clone + 'static {
     type Imitation: Imitation<Self::Message>;
     /// Settings of the `cluster` command, shared by all members.
     type Settings: Clone + Default;
+    /// The core's own configuration, which is part of the settings.
+    type Config;
     /// Short labels for opaque message fields, assigned in order of appearance.
     type Names: Clone + Default;
 
@@ -96,6 +98,9 @@ pub trait Protocol: Clone + 'static {
     fn hard_state_for_epoch(epoch: u64) -> HardState {
         HardState { epoch, ..HardState::default() }
     }
+
+    /// The core's configuration in the settings of member `id`.
+    fn config(settings: &mut Self::Settings, id: NodeId) -> &mut Self::Config;
 
     /// Sets `key` to `value`. Returns `false` for an unknown key.
     fn set(settings: &mut Self::Settings, key: &str, value: &str) -> Result<bool, Box<dyn Error>>;

@@ -123,8 +123,8 @@ impl<P: Protocol> World<P> {
         Ok(())
     }
 
-    fn pending_read(&self) -> PendingRead {
-        PendingRead { committed: self.checker.committed() }
+    pub(crate) fn pending_read(&self) -> PendingRead {
+        PendingRead { committed: self.checker.committed().len() }
     }
 }
 

@@ -1,4 +1,5 @@
-//! Steps a member's core and executes its outputs.
+//! Steps a member's core and executes its outputs. The effects of a member with a replica end here
+//! too, after `replicated/driver` has converted them.
 
 use crate::disk::SavedSnapshot;
 use crate::display;
@@ -78,6 +79,9 @@ impl<P: Protocol> World<P> {
         outputs: Vec<Output<P::Message, P::Decision>>,
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
+        if self.keeps_outputs {
+            self.member_mut(id)?.outputs.extend_from_slice(&outputs);
+        }
         let mut new_commit = self.update_commit(id, committed)?;
         let mut broadcast = Broadcast::default();
         for output in outputs {
@@ -142,6 +146,10 @@ impl<P: Protocol> World<P> {
         if is_replicated {
             return Ok((core::mem::replace(&mut member.committed, committed) < committed)
                 .then_some(committed));
+        }
+        // The start of a Zab epoch is no entry, so a snapshot of the same history may replace it.
+        if member.committed.index == 0 && committed >= member.machine.applied {
+            member.committed = member.committed.min(committed);
         }
         if committed < member.committed {
             return Err(crate::invariant::Violation::CommitRegressed { member: id }.into());
@@ -425,9 +433,7 @@ impl<P: Protocol> World<P> {
         entries: &[Entry],
         inputs: &mut FollowUpInputs<P>,
     ) -> CommandResult {
-        if self.is_replicated() {
-            inputs.extend(self.sync(id, usize::MAX)?.map(|ticket| Input::Persisted { ticket }));
-        }
+        inputs.extend(self.sync(id, usize::MAX)?.map(|ticket| Input::Persisted { ticket }));
         let member = self.member_mut(id)?;
         let mut received =
             member.received_snapshot.take().expect("snapshot was received before install");

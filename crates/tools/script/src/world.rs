@@ -51,6 +51,8 @@ pub struct World<P: Protocol> {
     pub(crate) spin_count: u32,
     /// Records the steps of the run, if recording is on.
     pub(crate) recorder: Option<Recorder>,
+    /// Whether each member keeps its outputs, for a test to inspect.
+    pub(crate) keeps_outputs: bool,
 }
 
 /// A command refers to a member that does not exist or is not running.
@@ -111,6 +113,7 @@ impl<P: Protocol> World<P> {
             non_routine_sent: 0,
             spin_count: 0,
             recorder: None,
+            keeps_outputs: false,
         }
     }
 

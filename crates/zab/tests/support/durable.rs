@@ -1,17 +1,15 @@
-//! A simulated disk.
+//! The disk from which a server starts.
 
-use consensus::{Append, Entry, HardState, Persist, Position};
+use consensus::{Entry, HardState, Position};
 use zab::Recovered;
-
-/// The test state machine: a list of all applied entries.
-pub type State = Vec<Entry>;
 
 /// The state that survives a crash.
 #[derive(Clone, Debug, Default)]
 pub struct Durable {
     pub hard_state: HardState,
     pub log: Vec<Entry>,
-    pub snapshot: (Position, State),
+    /// The position of the last snapshot.
+    pub snapshot: Position,
     /// Whether the database is empty and may have lost data.
     pub untrusted: bool,
 }
@@ -24,22 +22,12 @@ impl Durable {
     }
 
     pub fn last(&self) -> Position {
-        self.log.last().map_or(self.snapshot.0, |entry| entry.position.max(self.snapshot.0))
-    }
-
-    /// All entries, including those in the snapshot.
-    pub fn history(&self) -> Vec<Entry> {
-        let (position, state) = &self.snapshot;
-        state
-            .iter()
-            .chain(self.log.iter().filter(|entry| entry.position > *position))
-            .cloned()
-            .collect()
+        self.log.last().map_or(self.snapshot, |entry| entry.position.max(self.snapshot))
     }
 
     pub fn recovered(&self, tail: usize) -> Recovered {
         let after: Vec<Entry> =
-            self.log.iter().filter(|entry| entry.position > self.snapshot.0).cloned().collect();
+            self.log.iter().filter(|entry| entry.position > self.snapshot).cloned().collect();
         let tail = after[after.len().saturating_sub(tail)..].to_vec();
         let before = match tail.first() {
             None => self.last(),
@@ -49,41 +37,16 @@ impl Durable {
                     .iter()
                     .map(|entry| entry.position)
                     .filter(|&position| position < first.position);
-                earlier.max().map_or(self.snapshot.0, |position| position.max(self.snapshot.0))
+                earlier.max().map_or(self.snapshot, |position| position.max(self.snapshot))
             }
         };
-        let trusted = !self.untrusted;
         Recovered {
             hard_state: self.hard_state,
-            snapshot: self.snapshot.0,
+            snapshot: self.snapshot,
             last: self.last(),
             tail,
             before,
-            trusted,
+            trusted: !self.untrusted,
         }
-    }
-
-    pub fn write(&mut self, persist: &Persist) {
-        // The log is written before the hard state. `Simulation::crash` can tear the write between
-        // them.
-        if let Some(append) = &persist.append {
-            self.append(append, append.entries.len());
-        }
-        if let Some(hard_state) = persist.hard_state {
-            assert!(hard_state.epoch >= self.hard_state.epoch, "acceptedEpoch decreased");
-            assert!(hard_state.current >= self.hard_state.current, "currentEpoch decreased");
-            self.hard_state = hard_state;
-        }
-    }
-
-    pub fn append(&mut self, append: &Append, count: usize) {
-        self.log.retain(|entry| entry.position <= append.after);
-        assert!(
-            append.after <= self.last() || append.entries.is_empty(),
-            "a gap in the log: {append:?} after {}",
-            self.last()
-        );
-        assert_eq!(self.last(), append.after, "append does not start at the end of the log");
-        self.log.extend(append.entries[..count].iter().cloned());
     }
 }

@@ -15,6 +15,15 @@ pub(crate) const MEMBERS_MAX: u64 = 9;
 
 /// Creates and starts the members.
 pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> CommandResult {
+    create_members(world, args)?;
+    start_members(world)
+}
+
+/// Replaces the world with one whose members have not started yet.
+pub(crate) fn create_members<P: Protocol>(
+    world: &mut World<P>,
+    args: &mut Args<'_>,
+) -> CommandResult {
     let given = args.required("a member count")?;
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
@@ -87,6 +96,11 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     }
 
     world.settings = settings;
+    Ok(())
+}
+
+/// Starts and connects all members.
+pub(crate) fn start_members<P: Protocol>(world: &mut World<P>) -> CommandResult {
     for id in world.ids() {
         start(world, id)?;
     }

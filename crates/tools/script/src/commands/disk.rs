@@ -26,7 +26,7 @@ pub(super) fn sync<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) -> Co
     sync_all(world, id, count)
 }
 
-pub(super) fn sync_all<P: Protocol>(
+pub(crate) fn sync_all<P: Protocol>(
     world: &mut World<P>,
     id: NodeId,
     count: usize,

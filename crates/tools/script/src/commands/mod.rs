@@ -21,7 +21,8 @@ mod suspect;
 mod time;
 mod transfer;
 
-pub(crate) use cluster::MEMBERS_MAX;
+pub(crate) use cluster::{MEMBERS_MAX, create_members, start_members};
+pub(crate) use disk::sync_all;
 
 use crate::args::{Args, BadArgument};
 use crate::protocol::{CommandResult, Protocol};

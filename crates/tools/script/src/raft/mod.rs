@@ -39,6 +39,7 @@ impl Protocol for Raft {
     type Rules = RaftRules;
     type Imitation = go::Go;
     type Settings = Settings;
+    type Config = raft::Config;
     type Names = ContextNames;
     type Attachment = ();
     type ExtraState = PeerMemory;
@@ -175,6 +176,10 @@ impl Protocol for Raft {
         core.set_accepts_bound_reads(peer, has_extensions && settings.bound_reads());
         core.set_accepts_bound_proposals(peer, has_extensions);
         core.set_sends_reports(peer, has_extensions);
+    }
+
+    fn config(settings: &mut Settings, id: NodeId) -> &mut raft::Config {
+        settings.config_mut(id)
     }
 
     fn event(decision: &Self::Decision) -> journal::Event {

@@ -57,8 +57,14 @@ impl Settings {
         self.bound_reads
     }
 
+    pub(super) fn config_mut(&mut self, id: NodeId) -> &mut Config {
+        self.config.id = id;
+        &mut self.config
+    }
+
     /// Returns the configuration of member `id`.
-    pub(super) fn config_for(&self, id: NodeId, election_timer: Option<Duration>) -> Config {
+    pub(super) fn config_for(&self, id: NodeId, timer: Option<Duration>) -> Config {
+        let election_timer = timer.or(self.config.election_timer);
         Config { id, election_timer, ..self.config.clone() }
     }
 }

@@ -39,6 +39,7 @@ impl Protocol for Zab {
     type Rules = ZabRules;
     type Imitation = java::Java;
     type Settings = Settings;
+    type Config = zab::Config;
     type Names = ();
     type Attachment = (ReconfigInfo, Option<(NodeId, Vec<Configuration>)>, Option<PeerReport>);
     type ExtraState = StoredFiles;
@@ -130,6 +131,7 @@ impl Protocol for Zab {
             core.enable_peer_records(dir_id, records);
             core.restore_epochs(state.extra_state.epochs.clone());
         }
+        let core = core.with_read_only_after(settings.read_only_after);
         if state.has_replica && !state.is_original {
             core.with_empty_write("empty".into())
         } else {
@@ -215,7 +217,8 @@ impl Protocol for Zab {
     }
 
     fn checker_record(settings: &Settings, configuration: &Configuration) -> ZabCheckerState {
-        ZabCheckerState::new(settings.reconfig.then(|| configuration.clone()), false, true)
+        let reconfigures = settings.reconfig.then(|| configuration.clone());
+        ZabCheckerState::new(reconfigures, settings.read_only_after.is_some(), true)
     }
 
     fn on_start(checker: &mut Checker<ZabRules>, id: NodeId, disk: &DiskImage, is_original: bool) {
@@ -251,6 +254,10 @@ impl Protocol for Zab {
             .map(|membership| format!("version {}", membership.version))
             .collect();
         (!versions.is_empty()).then(|| versions.join(", pending "))
+    }
+
+    fn config(settings: &mut Settings, id: NodeId) -> &mut zab::Config {
+        settings.config_mut(id)
     }
 
     fn event(decision: &Self::Decision) -> journal::Event {

@@ -28,6 +28,8 @@ pub struct Settings {
     has_saved_memberships: bool,
     /// Whether the servers keep records of each other, as real ones do.
     pub(super) has_records: bool,
+    /// Time without a leader before read-only mode starts.
+    pub(super) read_only_after: Option<Duration>,
 }
 
 impl Default for Settings {
@@ -43,6 +45,7 @@ impl Default for Settings {
             loads_tail: true,
             has_saved_memberships: true,
             has_records: false,
+            read_only_after: None,
         }
     }
 }
@@ -62,6 +65,7 @@ impl Settings {
             "tail" => self.loads_tail = args::switch(value)?,
             "saved" => self.has_saved_memberships = args::switch(value)?,
             "records" => self.has_records = args::switch(value)?,
+            "readonly" => self.read_only_after = Some(args::interval(value)?),
             "observers" => self.observers = args::number(value)?,
             "servers" => {
                 self.servers = Some(Configuration::of(
@@ -104,6 +108,11 @@ impl Settings {
             hierarchy: self.hierarchy.clone(),
             ..Configuration::of((1..=voters).map(NodeId))
         }
+    }
+
+    pub(super) fn config_mut(&mut self, id: NodeId) -> &mut Config {
+        self.config.id = id;
+        &mut self.config
     }
 
     pub(super) fn config_for(
