@@ -7,6 +7,14 @@ use raft::{Body, Config, Joint};
 
 const BUSY: (Dropped, DropReason) = (Dropped::Reconfiguration, DropReason::Busy);
 
+fn change(cluster: &mut Cluster, leader: u64, change: &str) {
+    cluster.command(&format!("change {leader} {change:?}"));
+}
+
+fn voters(cluster: &Cluster, number: u64) -> Vec<u64> {
+    cluster.core(number).configuration().voters.iter().map(|voter| voter.0).collect()
+}
+
 fn is_busy(single: &SingleMember) -> bool {
     single
         .out
@@ -19,21 +27,21 @@ fn added_member_catches_up_and_joins_quorum() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     cluster.propose(leader, "before");
-    cluster.join(4);
-    cluster.change(leader, "add 4");
+    cluster.command("join 4");
+    change(&mut cluster, leader, "add 4");
     cluster.settle();
     cluster.run(millis(500));
     for member in 1..=4 {
-        assert_eq!(cluster.voters(member), [1, 2, 3, 4]);
+        assert_eq!(voters(&cluster, member), [1, 2, 3, 4]);
         assert_eq!(cluster.data(member)[0], "before");
     }
     // The quorum is three of four, so nothing commits with two members isolated.
     let others: Vec<u64> = (1..=3).filter(|&member| member != leader).collect();
-    cluster.isolate(others[0]);
+    cluster.command(&format!("isolate {}", others[0]));
     cluster.propose(leader, "by three");
     cluster.settle();
     assert_eq!(cluster.data(4).last().unwrap(), "by three");
-    cluster.isolate(others[1]);
+    cluster.command(&format!("isolate {}", others[1]));
     cluster.propose(leader, "by two");
     cluster.settle();
     assert_eq!(cluster.data(leader).last().unwrap(), "by three");
@@ -90,38 +98,38 @@ fn leader_accepts_one_change_at_a_time() {
 fn removed_leader_transfers_leadership() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    cluster.change(leader, &format!("remove {leader}"));
+    change(&mut cluster, leader, &format!("remove {leader}"));
     cluster.settle();
     let next = cluster.leader().expect("leadership is transferred immediately");
     assert_ne!(next, leader);
     cluster.run(millis(5_000));
     assert_eq!(cluster.leader(), Some(next));
-    assert_eq!(cluster.raft(leader).role(), Role::Follower { leader: None });
-    assert_eq!(cluster.raft(next).term(), 2, "the removed member triggers no election");
-    assert!(!cluster.voters(leader).contains(&leader));
+    assert_eq!(cluster.core(leader).role(), Role::Follower { leader: None });
+    assert_eq!(cluster.core(next).term(), 2, "the removed member triggers no election");
+    assert!(!voters(&cluster, leader).contains(&leader));
 }
 
 #[test]
 fn promoted_learner_votes_immediately() {
     let mut cluster = Cluster::new(1);
     cluster.elect();
-    cluster.join(2);
-    cluster.change(1, "learn 2");
+    cluster.command("join 2");
+    change(&mut cluster, 1, "learn 2");
     cluster.settle();
-    assert_eq!(cluster.raft(2).role(), Role::Learner { leader: Some(id(1)) });
+    assert_eq!(cluster.core(2).role(), Role::Learner { leader: Some(id(1)) });
     cluster.run(millis(5_000));
-    cluster.isolate(2);
+    cluster.command("isolate 2");
     cluster.propose(1, "alone");
     cluster.settle();
     assert_eq!(cluster.data(1), ["learn 2", "alone"], "a learner is not counted");
-    cluster.heal();
+    cluster.command("heal");
     cluster.run(millis(500));
-    cluster.change(1, "add 2");
+    change(&mut cluster, 1, "add 2");
     cluster.settle();
-    assert_eq!(cluster.raft(2).role(), Role::Follower { leader: Some(id(1)) });
+    assert_eq!(cluster.core(2).role(), Role::Follower { leader: Some(id(1)) });
     cluster.run(millis(5_000));
     assert_eq!(cluster.leader(), Some(1), "the promotion keeps the leader");
-    cluster.isolate(2);
+    cluster.command("isolate 2");
     cluster.propose(1, "not alone");
     cluster.settle();
     assert_eq!(cluster.data(1).last().unwrap(), "add 2", "the new voter is needed for a quorum");
@@ -158,26 +166,26 @@ fn joint_change_replaces_all_voters() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     for member in 4..=6 {
-        cluster.join(member);
+        cluster.command(&format!("join {member}"));
     }
     let others: Vec<u64> = (1..=3).filter(|&member| member != leader).collect();
-    cluster.isolate(others[0]);
-    cluster.isolate(others[1]);
+    cluster.command(&format!("isolate {}", others[0]));
+    cluster.command(&format!("isolate {}", others[1]));
     // All new voters are reachable, but two of the three old voters are needed too.
-    cluster.change(leader, "add 4, add 5, add 6, remove 1, remove 2, remove 3");
+    change(&mut cluster, leader, "add 4, add 5, add 6, remove 1, remove 2, remove 3");
     cluster.settle();
-    assert!(cluster.raft(leader).joint().is_none(), "the change is not committed");
-    cluster.heal();
+    assert!(cluster.core(leader).joint().is_none(), "the change is not committed");
+    cluster.command("heal");
     cluster.run(millis(3_000));
     for member in 4..=6 {
-        assert_eq!(cluster.voters(member), [4, 5, 6]);
+        assert_eq!(voters(&cluster, member), [4, 5, 6]);
         assert!(
-            cluster.raft(member).joint().is_none(),
+            cluster.core(member).joint().is_none(),
             "the joint configuration is left automatically"
         );
     }
     assert!(cluster.leader().unwrap() > 3);
-    assert_eq!(cluster.raft(leader).role(), Role::Follower { leader: None });
+    assert_eq!(cluster.core(leader).role(), Role::Follower { leader: None });
 }
 
 #[test]
@@ -188,24 +196,24 @@ fn joint_configuration_needs_both_majorities() {
         cluster.settle();
         assert_eq!(cluster.leader(), Some(3));
         for member in 4..=5 {
-            cluster.join(member);
+            cluster.command(&format!("join {member}"));
         }
         // Member 3 is in both configurations. It cannot leave the joint one, because it reaches a
         // majority of only one side.
-        cluster.change(3, "remove 1, remove 2, add 4, add 5");
-        while cluster.raft(3).joint().is_none() {
-            let (from, to, message) = cluster.wire.pop_front().unwrap();
-            cluster.step(to.0, Input::Receive { from, message });
+        change(&mut cluster, 3, "remove 1, remove 2, add 4, add 5");
+        while cluster.core(3).joint().is_none() {
+            let envelope = cluster.take(|_| true).unwrap();
+            cluster.deliver(envelope);
         }
-        let committed = cluster.raft(3).commit_index();
+        let committed = cluster.core(3).commit_index();
         for member in isolated {
-            cluster.isolate(member);
+            cluster.command(&format!("isolate {member}"));
         }
         cluster.run(millis(3_000));
-        assert_eq!(cluster.raft(3).commit_index(), committed, "without a majority of {label}");
-        cluster.heal();
+        assert_eq!(cluster.core(3).commit_index(), committed, "without a majority of {label}");
+        cluster.command("heal");
         cluster.run(millis(3_000));
-        assert_eq!(cluster.voters(3), [3, 4, 5]);
+        assert_eq!(voters(&cluster, 3), [3, 4, 5]);
     }
 }
 
@@ -282,12 +290,12 @@ fn change_is_persisted_with_commit_of_previous_change() {
 fn failover_is_fast_when_removed_leader_is_unreachable() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    cluster.change(leader, &format!("remove {leader}"));
-    while cluster.members.values().any(|member| member.raft.configuration().contains(id(leader))) {
-        let (from, to, message) = cluster.wire.pop_front().unwrap();
-        cluster.step(to.0, Input::Receive { from, message });
+    change(&mut cluster, leader, &format!("remove {leader}"));
+    while (1..=3).any(|member| voters(&cluster, member).contains(&leader)) {
+        let envelope = cluster.take(|_| true).unwrap();
+        cluster.deliver(envelope);
     }
-    cluster.isolate(leader);
+    cluster.command(&format!("isolate {leader}"));
     cluster.run(millis(600));
     assert!(
         cluster.leader().is_some_and(|next| next != leader),

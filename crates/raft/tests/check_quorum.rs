@@ -1,9 +1,9 @@
 //! A leader stays only while a quorum responds to both appends and heartbeats, but a slow quorum is
 //! not a lost one.
 
-use crate::support::{Cluster, id, millis};
-use consensus::{Consensus as _, Input, NodeId, Position, Role, Snapshot};
-use raft::{Body, Decision};
+use crate::support::{Cluster, id, is_snapshot, millis};
+use consensus::{Consensus as _, Input, NodeId, Output, Role};
+use raft::{Body, Decision, Message};
 
 /// A cluster that member 1 leads in term 1.
 fn led_by_first(members: u64) -> Cluster {
@@ -15,12 +15,12 @@ fn led_by_first(members: u64) -> Cluster {
     cluster
 }
 
-fn is_append_of_first(from: NodeId, body: &Body) -> bool {
-    from == id(1) && matches!(body, Body::Append { .. })
+fn is_append_of_first(from: NodeId, message: &Message) -> bool {
+    from == id(1) && matches!(message.body, Body::Append { .. })
 }
 
 fn first_still_leads(cluster: &Cluster) -> bool {
-    (cluster.raft(1).role(), cluster.raft(1).term()) == (Role::Leader, 1)
+    (cluster.core(1).role(), cluster.core(1).term()) == (Role::Leader, 1)
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn leader_whose_appends_are_lost_transfers_leadership() {
 #[test]
 fn leader_whose_heartbeats_are_lost_is_replaced_although_appends_succeed() {
     let mut cluster = led_by_first(3);
-    cluster.drops = |from, body| from == id(1) && !matches!(body, Body::Append { .. });
+    cluster.drops = |from, message| from == id(1) && !matches!(&message.body, Body::Append { .. });
     for _ in 0..40 {
         cluster.propose(1, "x");
         cluster.run(millis(100));
@@ -57,7 +57,7 @@ fn leader_whose_heartbeats_are_lost_is_replaced_although_appends_succeed() {
 #[test]
 fn leader_waits_longer_if_its_followers_need_it_for_a_quorum() {
     let mut cluster = led_by_first(3);
-    cluster.down.insert(id(3));
+    cluster.command("crash 3");
     cluster.drops = is_append_of_first;
     cluster.propose(1, "delayed");
     cluster.run(millis(6_900));
@@ -69,7 +69,8 @@ fn leader_waits_longer_if_its_followers_need_it_for_a_quorum() {
 #[test]
 fn leader_stays_if_only_a_minority_loses_appends() {
     let mut cluster = led_by_first(3);
-    cluster.drops = |from, body| from == id(3) && !matches!(body, Body::HeartbeatAck { .. });
+    cluster.drops =
+        |from, message| from == id(3) && !matches!(&message.body, Body::HeartbeatAck { .. });
     cluster.propose(1, "x");
     cluster.run(millis(20_000));
     assert!(first_still_leads(&cluster));
@@ -78,7 +79,8 @@ fn leader_stays_if_only_a_minority_loses_appends() {
 #[test]
 fn lost_commit_announcement_does_not_depose_an_idle_leader() {
     let mut cluster = led_by_first(3);
-    cluster.drops = |_, body| matches!(body, Body::Append { entries, .. } if entries.is_empty());
+    cluster.drops =
+        |_, message| matches!(&message.body, Body::Append { entries, .. } if entries.is_empty());
     cluster.propose(1, "x");
     cluster.run(millis(20_000));
     assert!(first_still_leads(&cluster));
@@ -109,11 +111,12 @@ fn acknowledged_large_append_extends_no_timeout() {
 #[test]
 fn leader_outlasts_slow_follower_disks_but_not_hung_ones() {
     let mut cluster = led_by_first(3);
-    cluster.slow_disks.extend([id(2), id(3)]);
+    cluster.command("disk 2 manual");
+    cluster.command("disk 3 manual");
     cluster.propose(1, "slow");
     cluster.run(millis(9_000));
-    cluster.sync(2);
-    cluster.sync(3);
+    cluster.sync(2, usize::MAX);
+    cluster.sync(3, usize::MAX);
     cluster.run(millis(100));
     assert!(first_still_leads(&cluster));
     assert_eq!(cluster.data(1), ["slow"]);
@@ -125,26 +128,25 @@ fn leader_outlasts_slow_follower_disks_but_not_hung_ones() {
 #[test]
 fn leader_waits_while_its_quorum_receives_and_installs_a_snapshot() {
     let mut cluster = led_by_first(3);
-    cluster.isolate(3);
+    cluster.command("isolate 3");
     cluster.propose(1, "x");
     cluster.run(millis(3_000));
-    let snapshot = Snapshot {
-        position: Position::new(1, 2),
-        configuration: cluster.raft(1).configuration().clone(),
-    };
-    cluster.step(1, Input::SnapshotTaken { snapshot, cut: 2 });
-    cluster.heal();
-    cluster.down.insert(id(2));
+    cluster.command("snapshot 1");
+    cluster.command("disk 3 slow-install");
+    cluster.holds = is_snapshot;
+    cluster.command("heal");
+    cluster.command("crash 2");
     cluster.propose(1, "y");
     cluster.run(millis(20_000));
     assert!(first_still_leads(&cluster));
-    let (_, message) = cluster.member(1).snapshots.pop().expect("a snapshot is in transit");
-    cluster.step(3, Input::SnapshotArrived { from: id(1), message });
-    cluster.step(1, Input::SnapshotSent { to: id(3), delivered: true });
+    let snapshot = cluster.take(|it| is_snapshot(&it.message)).expect("a snapshot is in transit");
+    cluster.deliver(snapshot);
     cluster.run(millis(20_000));
     assert!(first_still_leads(&cluster));
+    let installs =
+        cluster.outputs(3).iter().filter(|it| matches!(it, Output::InstallSnapshot { .. }));
     assert_eq!(
-        (cluster.member(3).installs.len(), cluster.raft(1).commit_index()),
+        (installs.count(), cluster.core(1).commit_index()),
         (1, 2),
         "the installation is pending"
     );
@@ -157,11 +159,7 @@ fn quorum_timeout_is_longer_for_a_minute_after_a_stall() {
         cluster.run(millis(outage_ms));
         cluster.drops = |_, _| false;
         cluster.run(millis(100));
-        cluster
-            .member(1)
-            .decisions
-            .iter()
-            .any(|decision| matches!(decision, Decision::SteppedDown { .. }))
+        cluster.decisions(1).any(|decision| matches!(decision, Decision::SteppedDown { .. }))
     };
     assert!(steps_down_in_outage(&mut led_by_first(3), 1_100));
     for (healthy_ms, outage_ms, steps_down) in
@@ -195,9 +193,9 @@ fn deadline_announces_a_step_down_when_the_longer_quorum_timeout_ends() {
     cluster.run(millis(1_290));
     assert!(first_still_leads(&cluster));
 
-    let deadline = cluster.raft(1).deadline();
-    cluster.now = cluster.now + millis(20);
+    let deadline = cluster.core(1).deadline();
+    cluster.set_time(cluster.now() + millis(20));
     cluster.step(1, Input::Timeout);
     assert!(!first_still_leads(&cluster));
-    assert!(deadline <= cluster.now, "the leader stepped down before its deadline");
+    assert!(deadline <= cluster.now(), "the leader stepped down before its deadline");
 }

@@ -1,8 +1,8 @@
 //! Cluster-level tests of the outcomes of elections, replication and reads.
 
-use crate::support::{Cluster, id, millis};
+use crate::support::{Cluster, has_fetched, id, millis, served_reads};
 use bytes::Bytes;
-use consensus::{Consensus, EntryKind, Input, ReadId, Role, SideMessage};
+use consensus::{Consensus, EntryKind, Input, Output, ReadId, Role, SideMessage};
 use raft::Config;
 
 #[test]
@@ -17,8 +17,8 @@ fn every_size_elects_and_commits() {
         cluster.run(millis(200));
         for member in 1..=size {
             assert_eq!(cluster.data(member).len(), 10, "member {member} of {size}");
-            assert_eq!(cluster.raft(member).leader(), Some(id(leader)));
-            assert_eq!(cluster.raft(member).term(), 1);
+            assert_eq!(cluster.core(member).leader(), Some(id(leader)));
+            assert_eq!(cluster.core(member).term(), 1);
         }
     }
 }
@@ -30,13 +30,13 @@ fn killed_leader_is_replaced_immediately() {
         let leader = cluster.elect();
         cluster.propose(leader, "a");
         cluster.settle();
-        let before = cluster.now;
-        cluster.kill(leader);
+        let before = cluster.now();
+        cluster.command(&format!("kill {leader}"));
         cluster.settle();
         let next = cluster.leader();
         assert!(next.is_some_and(|next| next != leader), "no failover in a cluster of {size}");
-        assert_eq!(cluster.now, before, "failover waited for a timer");
-        assert_eq!(cluster.raft(next.unwrap()).term(), 2);
+        assert_eq!(cluster.now(), before, "failover waited for a timer");
+        assert_eq!(cluster.core(next.unwrap()).term(), 2);
         cluster.propose(next.unwrap(), "b");
         cluster.settle();
         assert_eq!(cluster.data(next.unwrap()), ["a", "b"]);
@@ -47,17 +47,17 @@ fn killed_leader_is_replaced_immediately() {
 fn isolated_leader_is_replaced_after_timeout() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
-    let before = cluster.now;
-    cluster.isolate(leader);
+    let before = cluster.now();
+    cluster.command(&format!("isolate {leader}"));
     cluster.run(millis(2_300));
     let next = cluster.leader().unwrap();
     assert_ne!(next, leader);
-    assert_ne!(cluster.raft(leader).role(), Role::Leader, "the isolated leader steps down");
-    assert!(cluster.now.since(before) < millis(2_400));
-    cluster.heal();
+    assert_ne!(cluster.core(leader).role(), Role::Leader, "the isolated leader steps down");
+    assert!(cluster.now().since(before) < millis(2_400));
+    cluster.command("heal");
     cluster.run(millis(1_000));
-    assert_eq!(cluster.raft(leader).leader(), Some(id(next)));
-    assert_eq!(cluster.raft(next).term(), 2);
+    assert_eq!(cluster.core(leader).leader(), Some(id(next)));
+    assert_eq!(cluster.core(next).term(), 2);
 }
 
 #[test]
@@ -72,9 +72,8 @@ fn every_member_serves_reads() {
     }
     cluster.settle();
     for member in 1..=3 {
-        let member = cluster.member(member);
-        assert_eq!(member.ready.len(), 5);
-        assert_eq!(member.raft.applied(), 2);
+        assert_eq!(served_reads(&cluster, member).len(), 5);
+        assert_eq!(cluster.core(member).applied(), 2);
     }
 }
 
@@ -83,10 +82,10 @@ fn a_read_waits_for_a_leader() {
     let mut cluster = Cluster::new(3);
     cluster.step(1, Input::Read { id: ReadId(7) });
     cluster.settle();
-    assert!(cluster.member(1).ready.is_empty());
+    assert!(served_reads(&cluster, 1).is_empty());
     cluster.elect();
     cluster.run(millis(200));
-    assert_eq!(cluster.member(1).ready, [ReadId(7)]);
+    assert_eq!(served_reads(&cluster, 1), [7]);
 }
 
 #[test]
@@ -98,13 +97,16 @@ fn a_forwarded_proposal_reaches_the_leaders_replica() {
     let note = SideMessage::Request(vec![request("abc"), request("d"), request("efgh")]);
     cluster.step(follower, Input::SendSideMessage { to: id(leader), note });
     cluster.settle();
-    let received = &cluster.member(leader).side_messages;
+    let received = cluster.outputs(leader).iter().filter_map(|out| match out {
+        Output::SideMessageReceived { from, note } => Some((*from, note.clone())),
+        _ => None,
+    });
     let expected = [
         (id(follower), SideMessage::Request(vec![request("abc"), request("d")])),
         (id(follower), SideMessage::Request(vec![request("efgh")])),
     ];
-    assert_eq!(received, &expected);
-    assert!(cluster.raft(leader).next().is_some());
+    assert_eq!(received.collect::<Vec<_>>(), expected);
+    assert!(cluster.core(leader).next().is_some());
 }
 
 #[test]
@@ -115,14 +117,11 @@ fn restart_preserves_committed_entries() {
         cluster.propose(leader, data);
     }
     cluster.settle();
-    for member in 1..=3 {
-        cluster.member(member).disk.applied = consensus::Position::ZERO;
-        cluster.restart(member);
-    }
+    cluster.command("restart 1 2 3");
     cluster.elect();
     cluster.run(millis(300));
     for member in 1..=3 {
         assert_eq!(cluster.data(member), ["a", "b", "c"]);
-        assert!(cluster.member(member).fetches > 0, "old entries come from the disk");
+        assert!(has_fetched(&cluster, member), "old entries come from the disk");
     }
 }

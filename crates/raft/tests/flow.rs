@@ -1,6 +1,6 @@
 //! Replication flow control, snapshots and handling of invalid messages.
 
-use crate::support::{Cluster, Disk, SingleMember, at, entry, id, millis};
+use crate::support::{Cluster, Disk, SingleMember, at, entry, has_fetched, id, millis};
 use bytes::Bytes;
 use consensus::{
     Configuration, Consensus as _, Fetch, FetchRecipient, Input, LinkKind, NodeId, Output,
@@ -172,14 +172,14 @@ fn old_entries_come_from_the_disk() {
         Cluster::with(3, |config| (config.cache_bytes_max, config.message_bytes_max) = (1, 64));
     let leader = cluster.elect();
     let lagging = leader % 3 + 1;
-    cluster.isolate(lagging);
+    cluster.command(&format!("isolate {lagging}"));
     for number in 0..50 {
         cluster.propose(leader, &format!("{number}"));
         cluster.settle();
     }
-    cluster.heal();
+    cluster.command("heal");
     cluster.run(millis(300));
-    assert!(cluster.member(leader).fetches > 0);
+    assert!(has_fetched(&cluster, leader));
     assert_eq!(cluster.data(lagging).len(), 50);
 }
 
@@ -264,49 +264,41 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
     let mut cluster = Cluster::new(3);
     let leader = cluster.elect();
     let lagging = leader % 3 + 1;
-    cluster.isolate(lagging);
+    cluster.command(&format!("isolate {lagging}"));
     for number in 0..10 {
         cluster.propose(leader, &format!("{number}"));
     }
-    cluster.settle();
-    let position = cluster.raft(leader).committed();
-    let configuration = cluster.raft(leader).configuration().clone();
-    let snapshot = Snapshot { position, configuration };
-    cluster
-        .step(leader, Input::SnapshotTaken { snapshot: snapshot.clone(), cut: position.index - 1 });
-    cluster.member(leader).disk.compact(position.index - 1);
+    // The leader keeps its log for a follower that has responded recently.
+    cluster.run(millis(3_000));
+    let position = cluster.core(leader).committed();
+    cluster.command(&format!("snapshot {leader} cut={}", position.index - 1));
     cluster.propose(leader, "after");
     cluster.run(millis(300));
-    assert_eq!(
-        cluster.member(leader).snapshots,
-        [],
-        "no snapshot is sent to an unresponsive follower"
-    );
-    cluster.heal();
-    cluster.run(millis(300));
-    let message = Message { term: 1, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
-    assert_eq!(
-        cluster.member(leader).snapshots,
-        [(id(lagging), message.clone())],
-        "only one snapshot is in flight"
-    );
+    let is_sent = |out: &_| matches!(out, Output::SendSnapshot { .. });
+    assert!(!cluster.outputs(leader).iter().any(is_sent), "the follower does not respond");
 
-    cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message: message.clone() });
-    assert_eq!(cluster.member(lagging).installs, std::slice::from_ref(&snapshot));
-    cluster.member(lagging).disk.install(position);
-    cluster.step(lagging, Input::Installed { snapshot });
-    cluster.step(leader, Input::SnapshotSent { to: id(lagging), delivered: true });
-    cluster.settle();
+    cluster.holds = crate::support::is_snapshot;
+    cluster.command("heal");
+    cluster.run(millis(300));
+    let configuration = cluster.core(leader).configuration().clone();
+    let snapshot = Snapshot { position, configuration };
+    let message = Message { term: 1, body: Body::InstallSnapshot { snapshot } };
+    let in_flight: Vec<_> = cluster.messages().map(|it| (it.to, &it.message)).collect();
+    assert_eq!(in_flight, [(id(lagging), &message)], "only one snapshot is in flight");
+
+    cluster.holds = |_| false;
     cluster.run(millis(300));
     assert_eq!(
-        (cluster.data(lagging), cluster.raft(lagging).base()),
+        (cluster.data(lagging), cluster.core(lagging).base()),
         (vec!["after".into()], position)
     );
 
     // A duplicate of the snapshot is behind the commit index.
     cluster.step(lagging, Input::SnapshotArrived { from: id(leader), message });
-    let dropped = (consensus::Dropped::Snapshot, consensus::DropReason::Stale);
-    assert_eq!(cluster.member(lagging).dropped, [dropped]);
+    let dropped: Vec<_> =
+        cluster.outputs(lagging).iter().filter(|out| matches!(out, Output::Drop { .. })).collect();
+    let what = consensus::Dropped::Snapshot;
+    assert_eq!(dropped, [&Output::Drop { what, reason: consensus::DropReason::Stale }]);
 }
 
 #[test]

@@ -30,9 +30,9 @@ fn bogus_message_cannot_exhaust_terms() {
         cluster.propose(leader, "still here");
         cluster.settle();
         assert!(
-            cluster.raft(leader).term() < UNCHECKED_TERM_MAX + (3 << 32),
+            cluster.core(leader).term() < UNCHECKED_TERM_MAX + (3 << 32),
             "at term {}",
-            cluster.raft(leader).term()
+            cluster.core(leader).term()
         );
     }
     assert_eq!(cluster.data(1).len(), 7);
@@ -48,13 +48,13 @@ fn terms_converge_after_one_is_inflated() {
         let message = Message { term, body: Body::Vote { granted: false } };
         cluster.step(3, Input::Receive { from: id(1), message });
     }
-    assert_eq!(cluster.raft(3).term(), UNCHECKED_TERM_MAX + 7);
-    cluster.kill(1);
+    assert_eq!(cluster.core(3).term(), UNCHECKED_TERM_MAX + 7);
+    cluster.command("kill 1");
     cluster.settle();
     // Only the member with the inflated term and one peer remain, so their terms must converge.
     cluster.elect();
-    assert!((2..=3).all(|number| cluster.raft(number).term() > UNCHECKED_TERM_MAX + 7
-        && cluster.raft(number).leader().is_some()));
+    assert!((2..=3).all(|number| cluster.core(number).term() > UNCHECKED_TERM_MAX + 7
+        && cluster.core(number).leader().is_some()));
 }
 
 #[test]

@@ -16,6 +16,15 @@ fn disable_extensions(config: &mut Config) {
     config.early_election = false;
 }
 
+/// Each log is given as runs of entries: `4x2` is two entries of term 4.
+fn cluster_with_logs(logs: &[&str]) -> Cluster {
+    let mut cluster = Cluster::with(logs.len() as u64, disable_extensions);
+    for (number, log) in (1..).zip(logs) {
+        cluster.command(&format!("log {number} {log}"));
+    }
+    cluster
+}
+
 /// Member 1 of `members`, whose log has these terms.
 fn member(members: u64, terms: &[u64]) -> SingleMember {
     let mut config = Config::new(id(1));
@@ -376,12 +385,12 @@ fn leader_retries_appends_until_follower_responds() {
     let mut cluster = Cluster::with(3, disable_extensions);
     let leader = cluster.elect();
     let isolated = leader % 3 + 1;
-    cluster.isolate(isolated);
+    cluster.command(&format!("isolate {isolated}"));
     cluster.propose(leader, "a");
     cluster.run(millis(500));
     assert_eq!(cluster.data(leader), ["a"], "writes are not blocked");
     // Without Pre-Vote, the isolated member has incremented its term and forces one election.
-    cluster.heal();
+    cluster.command("heal");
     cluster.run(millis(5_000));
     assert_eq!(cluster.data(isolated), ["a"]);
 }
@@ -434,22 +443,19 @@ fn only_conflicting_suffix_is_overwritten() {
 // §5.3, figure 7: a new leader makes every log equal to its own.
 #[test]
 fn follower_logs_converge_to_leader_log() {
-    let leader_terms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
-    let others: [&[u64]; 6] = [
-        &[1, 1, 1, 4, 4, 5, 5, 6, 6],
-        &[1, 1, 1, 4],
-        &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6],
-        &[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 7, 7],
-        &[1, 1, 1, 4, 4, 4, 4],
-        &[1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
+    let logs = [
+        "1x3 4x2 5x2 6x3 term=7",
+        "1x3 4x2 5x2 6x2",
+        "1x3 4x1",
+        "1x3 4x2 5x2 6x4",
+        "1x3 4x2 5x2 6x3 7x2",
+        "1x3 4x4",
+        "1x3 2x3 3x5",
     ];
-    let mut disks = vec![Disk::with_terms(&leader_terms)];
-    disks.extend(others.iter().map(|terms| Disk::with_terms(terms)));
-    disks[0].hard_state.epoch = 7;
-    let mut cluster = Cluster::with_disks(disks, disable_extensions);
+    let mut cluster = cluster_with_logs(&logs);
     cluster.time_out(1);
     cluster.settle();
-    assert_eq!((cluster.leader(), cluster.raft(1).term()), (Some(1), 8));
+    assert_eq!((cluster.leader(), cluster.core(1).term()), (Some(1), 8));
     cluster.run(millis(300));
     for member in 2..=7 {
         assert_eq!(cluster.log(member), cluster.log(1), "member {member}");
@@ -459,24 +465,12 @@ fn follower_logs_converge_to_leader_log() {
 // §5.3: "one AppendEntries RPC will be required for each term with conflicting entries"
 #[test]
 fn backtracking_takes_one_probe_for_each_divergent_term() {
-    let mut leader_terms = vec![1; 10];
-    leader_terms.extend([2; 10]);
-    leader_terms.extend([6; 10]);
-    let mut other = vec![1; 10];
-    other.extend([3; 20]);
-    other.extend([4; 20]);
-    other.extend([5; 20]);
-    let mut disks = vec![
-        Disk::with_terms(&leader_terms),
-        Disk::with_terms(&other),
-        Disk::with_terms(&leader_terms),
-    ];
-    disks[0].hard_state.epoch = 6;
-    let mut cluster = Cluster::with_disks(disks, disable_extensions);
+    let mut cluster =
+        cluster_with_logs(&["1x10 2x10 6x10", "1x10 3x20 4x20 5x20", "1x10 2x10 6x10"]);
     cluster.time_out(1);
     cluster.settle();
     assert_eq!(cluster.log(2), cluster.log(1));
-    let rejected = cluster.members[&id(2)].outputs.iter();
+    let rejected = cluster.outputs(2).iter();
     let rejected = rejected
         .filter(|out| {
             matches!(out, Output::Send { message: Message { body: Body::Refused { .. }, .. }, .. })

@@ -1,6 +1,6 @@
 //! Linearizable reads, and edge cases of leadership transfer.
 
-use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis};
+use crate::support::{Cluster, Disk, Out, SingleMember, at, entry, id, millis, served_reads};
 use bytes::Bytes;
 use consensus::{
     Configuration, Consensus as _, DropReason, Dropped, Input, NodeId, Output, Position, ReadId,
@@ -8,6 +8,8 @@ use consensus::{
 };
 use raft::{Body, Config, Raft};
 use std::time::Duration;
+
+pub(crate) const NO_READS: [u64; 0] = [];
 
 fn elected(members: u64, configure: impl Fn(&mut Config)) -> SingleMember {
     let mut config = Config::new(id(1));
@@ -82,23 +84,23 @@ pub(crate) fn read(member: &mut SingleMember, id: u64) -> Vec<u64> {
 #[test]
 fn read_needs_quorum_round_started_after_it() {
     let mut leader = established(5, |_| {});
-    assert_eq!(read(&mut leader, 1), []);
+    assert_eq!(read(&mut leader, 1), NO_READS);
     let requests = contexts(&leader);
     assert_eq!(requests.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [2, 3, 4, 5]);
     let context = requests[0].1.clone();
     // A later read waits for the next round.
-    assert_eq!(read(&mut leader, 2), []);
+    assert_eq!(read(&mut leader, 2), NO_READS);
     assert_eq!(contexts(&leader), []);
     let echo = || Body::HeartbeatAck { context: context.clone() };
-    assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() })), []);
-    assert_eq!(ready(leader.receive(3, 1, echo())), []);
-    assert_eq!(ready(leader.receive(3, 1, echo())), [], "duplicate acks count once");
+    assert_eq!(ready(leader.receive(2, 1, Body::HeartbeatAck { context: Bytes::new() })), NO_READS);
+    assert_eq!(ready(leader.receive(3, 1, echo())), NO_READS);
+    assert_eq!(ready(leader.receive(3, 1, echo())), NO_READS, "duplicate acks count once");
     assert_eq!(ready(leader.receive(4, 1, echo())), [1]);
     let next = contexts(&leader);
     assert_ne!(next[0].1, context, "each round has its own context");
     assert_eq!(
         ready(leader.receive(5, 1, echo())),
-        [],
+        NO_READS,
         "a stale ack does not confirm the new round"
     );
 }
@@ -115,13 +117,13 @@ fn heartbeat_retries_lost_round() {
 #[test]
 fn new_leader_serves_reads_only_after_first_commit() {
     let mut leader = elected(3, |_| {});
-    assert_eq!(read(&mut leader, 1), []);
+    assert_eq!(read(&mut leader, 1), NO_READS);
     assert_eq!(contexts(&leader), []);
     leader.receive(2, 1, Body::Appended { upto: 1 });
     let context = contexts(&leader)[0].1.clone();
     assert_eq!(
         ready(leader.receive(2, 1, Body::HeartbeatAck { context })),
-        [],
+        NO_READS,
         "the read index is not applied yet"
     );
     assert_eq!(ready(leader.step(Input::Applied { position: at(1, 1) })), [1]);
@@ -137,7 +139,7 @@ fn sole_voter_serves_reads_immediately() {
 #[test]
 fn follower_retries_read_index() {
     let mut follower = SingleMember::of_three(&[]);
-    assert_eq!(read(&mut follower, 1), []);
+    assert_eq!(read(&mut follower, 1), NO_READS);
     assert_eq!(contexts(&follower), [], "no leader is known");
     let heartbeat = || Body::Heartbeat { commit: 0, context: Bytes::new() };
     follower.receive(2, 1, heartbeat());
@@ -165,7 +167,7 @@ fn follower_retries_read_index() {
             2,
             Body::ReadIndexReady { context: first[0].1.clone(), index: 0 }
         )),
-        []
+        NO_READS
     );
     assert_eq!(
         ready(follower.receive(
@@ -198,7 +200,7 @@ fn response_after_retry_is_accepted() {
     );
     assert_eq!(
         ready(follower.receive(2, 1, late)),
-        [],
+        NO_READS,
         "the response to the retry does not confirm read 2"
     );
     assert_eq!(
@@ -237,7 +239,7 @@ fn response_to_a_retried_poll_needs_a_quorum() {
     read(&mut follower, 1);
     follower.time_out();
     let retry = contexts(&follower).remove(0).1;
-    assert_eq!(ready(follower.receive(2, 1, poll_response(&retry, 1))), []);
+    assert_eq!(ready(follower.receive(2, 1, poll_response(&retry, 1))), NO_READS);
     assert_eq!(ready(follower.receive(3, 1, poll_response(&retry, 0))), [1]);
 }
 
@@ -357,13 +359,13 @@ fn follower_read_waits_for_apply() {
     let follower = leader % 3 + 1;
     cluster.propose(leader, "a");
     // Delay the follower's fsync.
-    cluster.slow_disks.insert(id(follower));
+    cluster.command(&format!("disk {follower} manual"));
     cluster.settle();
     cluster.step(follower, Input::Read { id: ReadId(1) });
     cluster.settle();
-    assert_eq!(cluster.member(follower).ready, []);
-    cluster.sync(follower);
-    assert_eq!(cluster.member(follower).ready, [ReadId(1)]);
+    assert_eq!(served_reads(&cluster, follower), NO_READS);
+    cluster.sync(follower, usize::MAX);
+    assert_eq!(served_reads(&cluster, follower), [1]);
 }
 
 #[test]
@@ -423,7 +425,7 @@ fn lease_reads_need_no_round_while_the_lease_holds() {
     // A transfer revokes the lease, because the target's election bypasses it.
     leader.step(Input::TransferLeadership { to: Some(id(2)) });
     assert_eq!(leader.raft.lease_until(), None);
-    assert_eq!(read(&mut leader, 2), []);
+    assert_eq!(read(&mut leader, 2), NO_READS);
 }
 
 #[test]
@@ -509,7 +511,7 @@ fn bogus_read_index_does_not_block_later_reads() {
     let context = contexts(&follower)[0].1.clone();
     assert_eq!(
         ready(follower.receive(2, 2, Body::ReadIndexReady { context, index: u64::MAX })),
-        []
+        NO_READS
     );
     read(&mut follower, 2);
     let context = contexts(&follower)[0].1.clone();

@@ -2,6 +2,7 @@
 
 use crate::support::{Cluster, id, millis};
 use consensus::{Consensus as _, Input, Instant, LinkKind, LinkLoss, Rng};
+use script::InFlight;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -19,26 +20,25 @@ fn repeated_split_votes_end() {
 /// Runs three of five voters, so that a candidate needs every vote. A round trip takes a third of
 /// the election timeout.
 fn first_term_with_leader(seed: u64) -> u64 {
-    let mut cluster = Cluster::new(5);
-    cluster.down.extend([id(4), id(5)]);
-    // The start time seeds the timers.
-    cluster.now = cluster.now + millis(seed);
-    (1..=3).for_each(|number| cluster.restart(number));
+    let mut cluster = Cluster::of(&format!("5 seed={seed}"), |_| {});
+    cluster.command("crash 4 5");
 
-    let latency = cluster.raft(1).config().election_timeout / 6;
+    let latency = cluster.core(1).config().election_timeout / 6;
     let mut in_flight = VecDeque::new();
     for _ in 0..100_000 {
         if let Some(leader) = cluster.leader() {
-            return cluster.raft(leader).term();
+            return cluster.core(leader).term();
         }
 
-        in_flight.extend(cluster.wire.drain(..).map(|envelope| (cluster.now + latency, envelope)));
+        while let Some(envelope) = cluster.take(|_| true) {
+            in_flight.push_back((cluster.now() + latency, envelope));
+        }
         let (deadline, number) =
-            (1..=3).map(|number| (cluster.raft(number).deadline(), number)).min().unwrap();
+            (1..=3).map(|number| (cluster.core(number).deadline(), number)).min().unwrap();
         if in_flight.front().is_some_and(|&(arrival, _)| arrival <= deadline) {
-            let (arrival, (from, to, message)) = in_flight.pop_front().unwrap();
-            cluster.now = arrival;
-            cluster.step(to.0, Input::Receive { from, message });
+            let (arrival, envelope) = in_flight.pop_front().unwrap();
+            cluster.set_time(arrival);
+            cluster.deliver(envelope);
         } else {
             cluster.time_out(number);
         }
@@ -68,10 +68,10 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
     let mut rng = Rng::new(seed);
     let mut cluster = Cluster::new(members);
     let leader = cluster.elect();
-    let old_term = cluster.raft(leader).term();
+    let old_term = cluster.core(leader).term();
     let survivors: Vec<u64> = (1..=members).filter(|&number| number != leader).collect();
-    cluster.down.insert(id(leader));
-    cluster.slow_disks.extend(survivors.iter().copied().map(id));
+    cluster.command(&format!("crash {leader}"));
+    survivors.iter().for_each(|number| cluster.command(&format!("disk {number} manual")));
 
     // A link from a member to itself stands for its disk.
     let mut links: BTreeMap<(u64, u64), Link> = BTreeMap::new();
@@ -83,18 +83,18 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
         };
         links.insert(
             (leader, number),
-            [(cluster.now + rng.between(Duration::ZERO, delay_max), Some(refused))].into(),
+            [(cluster.now() + rng.between(Duration::ZERO, delay_max), Some(refused))].into(),
         );
     }
 
     let mut timed_out = false;
     loop {
         if let Some(successor) = cluster.leader() {
-            return (cluster.raft(successor).term() - old_term, timed_out);
+            return (cluster.core(successor).term() - old_term, timed_out);
         }
 
-        let now = cluster.now;
-        for (from, to, message) in cluster.wire.drain(..) {
+        let now = cluster.now();
+        while let Some(InFlight { from, to, message, .. }) = cluster.take(|_| true) {
             let arrival = now + rng.between(Duration::ZERO, delay_max);
             links
                 .entry((from.0, to.0))
@@ -103,26 +103,26 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
         }
         for &number in &survivors {
             let disk = links.entry((number, number)).or_default();
-            if disk.is_empty() && !cluster.member(number).pending_writes.is_empty() {
+            if disk.is_empty() && cluster.pending_writes(number) > 0 {
                 disk.push_back((now + rng.between(Duration::ZERO, sync_max), None));
             }
         }
 
         let (deadline, number) = survivors
             .iter()
-            .map(|&number| (cluster.raft(number).deadline(), number))
+            .map(|&number| (cluster.core(number).deadline(), number))
             .min()
             .unwrap();
         let next = links.iter().filter_map(|(&link, queue)| Some((queue.front()?.0, link))).min();
         let Some((arrival, link)) = next.filter(|&(arrival, _)| arrival <= deadline) else {
-            timed_out |= cluster.raft(number).role() == consensus::Role::Candidate;
+            timed_out |= cluster.core(number).role() == consensus::Role::Candidate;
             cluster.time_out(number);
             continue;
         };
-        cluster.now = now.max(arrival);
+        cluster.set_time(now.max(arrival));
         match links.get_mut(&link).and_then(VecDeque::pop_front).and_then(|(_, input)| input) {
             Some(input) => cluster.step(link.1, input),
-            None => cluster.sync(link.1),
+            None => cluster.sync(link.1, usize::MAX),
         }
     }
 }

@@ -4,9 +4,9 @@
 //! without that condition.
 
 use crate::reads::{
-    accept_bound_reads, bound_follower, contexts, established, poll_response, read, ready,
+    NO_READS, accept_bound_reads, bound_follower, contexts, established, poll_response, read, ready,
 };
-use crate::support::{Cluster, Disk, SingleMember, at, entry, id, millis};
+use crate::support::{Cluster, SingleMember, at, entry, id, millis, sent, served_reads};
 use bytes::Bytes;
 use consensus::{Configuration, Consensus as _, Entry, EntryKind, Input, ReadId, Role, Snapshot};
 use raft::{Body, Config, Joint, Message};
@@ -20,9 +20,9 @@ fn deposed_leader_does_not_confirm_a_later_term() {
 
 pub(crate) fn poll_deposed_leader(configure: Configure<'_>) -> bool {
     let mut cluster = partitioned(5, 1, configure);
-    cluster.partition(2, 5);
+    cluster.command("cut 2-5");
     write(&mut cluster, 2, "newer");
-    reconnect(&mut cluster, 1, 5);
+    cluster.command("heal 1-5");
     serves_stale_read(&mut cluster, 5)
 }
 
@@ -33,7 +33,7 @@ fn voter_does_not_confirm_an_earlier_term() {
 
 pub(crate) fn poll_voter_of_later_term(configure: Configure<'_>) -> bool {
     let mut cluster = partitioned(5, 2, configure);
-    reconnect(&mut cluster, 2, 5);
+    cluster.command("heal 2-5");
     serves_stale_read(&mut cluster, 2)
 }
 
@@ -54,13 +54,13 @@ fn bound_request_waits_for_first_commit_of_term() {
 pub(crate) fn read_before_first_commit(configure: Configure<'_>) -> bool {
     // Only the leader learns that the write is committed.
     let mut cluster = led_by_first(3, configure);
-    cluster.drops = |_, body| matches!(body, Body::Append { commit: 2, .. });
+    cluster.drops = |_, message| matches!(&message.body, Body::Append { commit: 2, .. });
     write(&mut cluster, 1, "new");
 
-    cluster.isolate(1);
-    cluster.drops = |_, body| matches!(body, Body::Appended { .. });
+    cluster.command("isolate 1");
+    cluster.drops = |_, message| matches!(&message.body, Body::Appended { .. });
     cluster.run(millis(1_500));
-    assert_eq!(cluster.raft(3).leader(), Some(id(2)));
+    assert_eq!(cluster.core(3).leader(), Some(id(2)));
     serves_stale_read(&mut cluster, 3)
 }
 
@@ -72,9 +72,9 @@ fn abstaining_requester_confirms_nothing() {
 pub(crate) fn read_at_abstaining_member(configure: Configure<'_>) -> bool {
     let mut cluster = partitioned(3, 1, configure);
     forget_second_term(&mut cluster, 3);
-    reconnect(&mut cluster, 1, 3);
+    cluster.command("heal 1-3");
     cluster.run(millis(200));
-    assert_eq!(cluster.raft(3).leader(), Some(id(1)));
+    assert_eq!(cluster.core(3).leader(), Some(id(1)));
     serves_stale_read(&mut cluster, 3)
 }
 
@@ -86,7 +86,7 @@ fn abstaining_responder_confirms_nothing() {
 pub(crate) fn poll_abstaining_member(configure: Configure<'_>) -> bool {
     let mut cluster = partitioned(5, 2, configure);
     forget_second_term(&mut cluster, 5);
-    reconnect(&mut cluster, 2, 5);
+    cluster.command("heal 2-5");
     serves_stale_read(&mut cluster, 2)
 }
 
@@ -97,7 +97,7 @@ fn poll_needs_index_of_leader() {
 
 pub(crate) fn poll_without_leader(configure: Configure<'_>) -> bool {
     let mut cluster = led_by_first(5, configure);
-    cluster.partition(1, 5);
+    cluster.command("cut 1-5");
     write(&mut cluster, 1, "new");
     serves_stale_read(&mut cluster, 5)
 }
@@ -221,10 +221,11 @@ fn led_by_first(voters: u64, configure: Configure<'_>) -> Cluster {
         config.election_timer = Some(millis(1_000 + 100 * config.id.0));
         configure(config);
     });
-    for member in cluster.members.values_mut() {
-        accept_bound_reads(&mut member.raft);
-    }
+    // The scenarios return a stale read as their result, so the driver must not fail on it.
+    cluster.command("allow-fork");
+    (1..=voters).for_each(|number| accept_bound_reads(cluster.core_mut(number)));
     assert_eq!(cluster.elect(), 1);
+    (1..=voters).for_each(|number| cluster.command(&format!("save {number}")));
     cluster
 }
 
@@ -234,13 +235,13 @@ fn partitioned(voters: u64, minority: u64, configure: Configure<'_>) -> Cluster 
     let mut cluster = led_by_first(voters, configure);
     for inside in 1..=minority {
         for outside in minority + 1..=voters {
-            cluster.partition(inside, outside);
+            cluster.command(&format!("cut {inside}-{outside}"));
         }
     }
 
     cluster.run(millis(2_000));
     write(&mut cluster, minority + 1, "new");
-    assert_eq!(cluster.raft(1).role(), Role::Leader);
+    assert_eq!(cluster.core(1).role(), Role::Leader);
     cluster
 }
 
@@ -250,38 +251,29 @@ fn write(cluster: &mut Cluster, leader: u64, data: &str) {
     assert_eq!(cluster.data(leader).pop().as_deref(), Some(data));
 }
 
-fn reconnect(cluster: &mut Cluster, a: u64, b: u64) {
-    cluster.blocked_links.remove(&(id(a), id(b)));
-    cluster.blocked_links.remove(&(id(b), id(a)));
-}
-
 /// Restarts a member, isolated and abstaining, with a disk from term 1.
 fn forget_second_term(cluster: &mut Cluster, number: u64) {
-    cluster.isolate(number);
-    cluster.member(number).disk = Disk::with_terms(&[1]);
-    cluster.member(number).config.abstains = true;
-    cluster.restart(number);
-    accept_bound_reads(&mut cluster.member(number).raft);
+    cluster.command(&format!("isolate {number}"));
+    cluster.command(&format!("revert {number}"));
+    cluster.config_mut(number).abstains = true;
+    cluster.command(&format!("restart {number}"));
+    accept_bound_reads(cluster.core_mut(number));
 }
 
 /// Reads at a member that has missed a write.
 fn serves_stale_read(cluster: &mut Cluster, number: u64) -> bool {
+    let before = cluster.outputs(number).len();
     cluster.step(number, Input::Read { id: ReadId(1) });
-    assert!(!cluster.wire.is_empty(), "no request was sent");
+    assert!(!sent(&cluster.outputs(number)[before..]).is_empty(), "no request was sent");
     cluster.settle();
-    assert!(
-        cluster
-            .members
-            .keys()
-            .any(|other| cluster.data(other.0).len() > cluster.data(number).len())
-    );
-    !cluster.member(number).ready.is_empty()
+    assert!(cluster.running().any(|other| cluster.data(other).len() > cluster.data(number).len()));
+    !served_reads(cluster, number).is_empty()
 }
 
 /// Submits a read late enough for a request or round of its own, and returns the context.
 fn start_read(member: &mut SingleMember, number: u64) -> Bytes {
     member.now = member.now + millis(1);
-    assert_eq!(read(member, number), []);
+    assert_eq!(read(member, number), NO_READS);
     contexts(member)[0].1.clone()
 }
 

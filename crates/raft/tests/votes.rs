@@ -352,8 +352,8 @@ fn cluster_wide_pause_keeps_leader() {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect();
         cluster.run(millis(500));
-        let term = cluster.raft(leader).term();
-        cluster.now = cluster.now + millis(pause);
+        let term = cluster.core(leader).term();
+        cluster.set_time(cluster.now() + millis(pause));
         // Each member resumes with an overdue timer before any message is delivered.
         for member in [leader % 3 + 1, (leader + 1) % 3 + 1, leader] {
             cluster.step(member, Input::Timeout);
@@ -361,7 +361,7 @@ fn cluster_wide_pause_keeps_leader() {
         cluster.settle();
         cluster.run(millis(3_000));
         assert_eq!(
-            (cluster.leader(), cluster.raft(leader).term()),
+            (cluster.leader(), cluster.core(leader).term()),
             (Some(leader), term),
             "{pause} ms"
         );
@@ -518,11 +518,11 @@ fn transfer_bypasses_lease_and_pre_vote() {
     for target in 1..=3 {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect();
-        let before = cluster.now;
+        let before = cluster.now();
         cluster.step(leader, Input::TransferLeadership { to: Some(id(target)) });
         cluster.settle();
-        assert_eq!((cluster.leader(), cluster.now), (Some(target), before));
-        assert_eq!(cluster.raft(target).term(), if target == leader { 1 } else { 2 });
+        assert_eq!((cluster.leader(), cluster.now()), (Some(target), before));
+        assert_eq!(cluster.core(target).term(), if target == leader { 1 } else { 2 });
     }
 }
 

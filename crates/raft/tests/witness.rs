@@ -72,7 +72,7 @@ fn unfit_member_is_never_the_target_of_a_transfer() {
         let mut cluster = Cluster::new(3);
         let leader = cluster.elect();
         let [unfit, fit] = [unfit, 3 - unfit].map(|offset| (leader + offset - 1) % 3 + 1);
-        cluster.member(leader).raft.set_leader_eligible(id(unfit), false);
+        cluster.core_mut(leader).set_leader_eligible(id(unfit), false);
         for (to, expected) in [(Some(id(unfit)), leader), (None, fit)] {
             cluster.step(leader, Input::TransferLeadership { to });
             cluster.settle();
