@@ -87,7 +87,8 @@ impl Backpressure {
     /// shows that the client has left.
     pub(crate) fn reads_ahead(&self, connection: &Connection) -> bool {
         let limit = if self.has_spare_memory { READ_AHEAD_BYTES_HIGH } else { SMALL_BUFFER_BYTES };
-        ((connection.is_socket_full || self.is_holding) && connection.input.len() < limit)
+        let is_sending = connection.is_socket_full || !connection.backlog.is_empty();
+        ((is_sending || self.is_holding) && connection.input.len() < limit)
             || (connection.awaits_memory && connection.input.len() < WAITING_BYTES_HIGH)
     }
 

@@ -1,5 +1,6 @@
 //! One client's connection, without its socket.
 
+use crate::backlog::Backlog;
 use crate::backpressure::OUTPUT_BYTES_HIGH;
 use crate::lease::SessionLease;
 use crate::login::LoginStage;
@@ -77,6 +78,17 @@ pub(crate) enum WaitingRequest {
     Encoded(EncodedReply),
 }
 
+impl WaitingRequest {
+    /// The memory of the request or reply. A submitted request counts in the window instead.
+    fn bytes(&self) -> usize {
+        match self {
+            WaitingRequest::Submitted { .. } => 0,
+            WaitingRequest::Local { bytes, .. } => *bytes,
+            WaitingRequest::Encoded(reply) => reply.bytes.len(),
+        }
+    }
+}
+
 /// One client's connection.
 pub(crate) struct Connection {
     pub(crate) address: SocketAddr,
@@ -127,10 +139,12 @@ pub(crate) struct Connection {
     pub(crate) awaits_memory: bool,
     /// Output that the socket has not accepted yet.
     pub(crate) output: BytesMut,
+    /// The output that follows `output`.
+    pub(crate) backlog: Backlog,
     /// The greatest length of `output` in its current allocation. Sending does not free any of
     /// that.
     pub(crate) output_len_max: usize,
-    /// Length of `output` up to the end of its last reply.
+    /// Length of the unsent output up to the end of its last reply.
     pub(crate) reply_bytes: usize,
     /// Since when the socket has been full, and whether that lasted long the last time.
     pub(crate) socket_full_since: Option<Instant>,
@@ -146,8 +160,10 @@ pub(crate) struct Connection {
     pub(crate) zxid_seen: i64,
     /// Whether the response to a four-letter word has more chunks.
     pub(crate) has_more_chunks: bool,
-    /// Bytes of watch events in `output`.
+    /// Bytes of watch events that were copied to the output at once.
     pub(crate) event_bytes: usize,
+    /// Whether a watch has fired whose event is not in the output yet.
+    pub(crate) has_fired_watch: bool,
     /// Memory usage as of the last accounting.
     pub(crate) buffered_bytes: usize,
     /// The part of `buffered_bytes` that is input.
@@ -196,6 +212,7 @@ impl Connection {
             submitted_bytes: 0,
             awaits_memory: false,
             output: BytesMut::new(),
+            backlog: Backlog::default(),
             output_len_max: 0,
             reply_bytes: 0,
             socket_full_since: None,
@@ -206,6 +223,7 @@ impl Connection {
             zxid_seen: 0,
             has_more_chunks: false,
             event_bytes: 0,
+            has_fired_watch: false,
             buffered_bytes: 0,
             input_bytes: 0,
             touched_at: None,
@@ -221,19 +239,15 @@ impl Connection {
     }
 
     pub(crate) fn enqueue(&mut self, waiting: WaitingRequest) {
-        if let WaitingRequest::Local { bytes, .. } = &waiting {
-            self.queue_bytes += bytes;
-            self.queued_reads += 1;
-        }
+        self.queue_bytes += waiting.bytes();
+        self.queued_reads += usize::from(matches!(waiting, WaitingRequest::Local { .. }));
         self.queue.push_back(waiting);
     }
 
     pub(crate) fn next(&mut self) -> Option<WaitingRequest> {
         let next = self.queue.pop_front()?;
-        if let WaitingRequest::Local { bytes, .. } = &next {
-            self.queue_bytes -= bytes;
-            self.queued_reads -= 1;
-        }
+        self.queue_bytes -= next.bytes();
+        self.queued_reads -= usize::from(matches!(next, WaitingRequest::Local { .. }));
         Some(next)
     }
 
@@ -268,12 +282,19 @@ impl Connection {
 
     /// Whether more output may be queued before the client reads some.
     pub(crate) fn has_output_capacity(&self) -> bool {
-        self.output.len() <= OUTPUT_BYTES_HIGH
+        self.unsent_bytes() <= OUTPUT_BYTES_HIGH
+    }
+
+    /// Whether the client needs a while to receive its output.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.is_socket_full || (!self.backlog.is_empty() && !self.has_output_capacity())
     }
 
     /// Whether the client has left watch events unread for `duration`.
     pub(crate) fn ignores_events(&self, now: Instant, duration: core::time::Duration) -> bool {
-        self.event_bytes > 0 && self.is_socket_full && now.since(self.drained_at) >= duration
+        self.unread_event_bytes() > 0
+            && self.is_socket_full
+            && now.since(self.drained_at) >= duration
     }
 
     /// Whether this client has a pending closeSession. It must not be disconnected before it gets

@@ -101,6 +101,8 @@ pub struct Connections {
 
 /// A connection, as `cons` reports it.
 pub struct ConnectionSummary<'a> {
+    /// See [`ConnectionId::slot`].
+    pub slot: usize,
     /// The client's address.
     pub address: SocketAddr,
     /// Session id, or 0 if there is none yet.
@@ -216,7 +218,13 @@ impl Connections {
 
     /// Summarizes every connection, for `cons`.
     pub fn describe(&self) -> impl Iterator<Item = ConnectionSummary<'_>> {
-        self.table.all().map(|connection| ConnectionSummary {
+        self.describe_from(0)
+    }
+
+    /// Summarizes the connections from slot `first` on, in the order of their slots.
+    pub fn describe_from(&self, first: usize) -> impl Iterator<Item = ConnectionSummary<'_>> {
+        self.table.all_from(first).map(|(slot, connection)| ConnectionSummary {
+            slot,
             address: connection.address,
             session: connection.session,
             timeout: connection.timeout,
@@ -224,7 +232,7 @@ impl Connections {
             oldest_pending: connection.oldest_pending(),
             interest: match connection.stage {
                 ConnectionStage::FourLetterWord => 0,
-                _ if connection.output.is_empty() => 1,
+                _ if connection.unsent_bytes() == 0 => 1,
                 _ => 5,
             },
             idle_deadline: connection.idle_deadline(),
@@ -292,7 +300,7 @@ impl Connections {
     /// Closes a connection and discards its buffered output.
     pub(crate) fn abort(&mut self, id: ConnectionId) {
         let Some(connection) = self.table.get_mut(id) else { return };
-        connection.output.clear();
+        connection.discard_output();
         connection.lease = None;
         connection.event_bytes = 0;
         if connection.stage != ConnectionStage::Closing {
@@ -354,7 +362,7 @@ impl Connections {
         if let Some(connection) = self.table.get_mut(id) {
             // The client is not reading its final output, so discard it.
             if connection.stage == ConnectionStage::Closing {
-                connection.output.clear();
+                connection.discard_output();
             }
         }
         self.close(id);
@@ -373,7 +381,7 @@ impl Connections {
     /// Closes a connection whose session is no longer kept alive. Its client would trust it for as
     /// long as it receives a backlog.
     pub(crate) fn close_without_backlog(&mut self, id: ConnectionId) {
-        if self.table.get(id).is_some_and(|connection| connection.is_socket_full) {
+        if self.table.get(id).is_some_and(Connection::is_behind) {
             self.reset(id);
         } else {
             self.close(id);

@@ -72,6 +72,11 @@ pub struct SrvrTrafficStats {
 }
 
 impl Counters {
+    pub(crate) fn record_event(&mut self, bytes: usize) {
+        self.mntr.watch_bytes += bytes as u64;
+        self.srvr.record_sent(bytes);
+    }
+
     pub(crate) fn record_relayed(&mut self, reads: &RelayedReads) {
         self.mntr.bytes_received_count += reads.request_bytes;
         self.mntr.response_bytes += reads.reply_bytes;

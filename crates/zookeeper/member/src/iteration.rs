@@ -20,7 +20,7 @@
 
 use crate::connection::{Connection, WaitingRequest};
 use crate::lease::CONFIRMATION_IDS;
-use crate::reply::{ReplyTarget, Responder};
+use crate::reply::ReplyTarget;
 use crate::{ConnectionEventKind, ConnectionId, Connections, Outcome, ServerView};
 use alloc::vec::Vec;
 use consensus::{Consensus, Entry, Input, Instant, Position, Role, SessionMessage};
@@ -187,6 +187,9 @@ impl Connections {
     pub fn finish_iteration(&mut self, view: &ServerView<'_>) {
         let mut outputs = core::mem::take(&mut self.outputs);
         for output in outputs.drain(..) {
+            if self.may_affect_watcher(&output) {
+                self.notify_watchers();
+            }
             match output {
                 IterationOutput::Applied(position, events) => {
                     self.dispatch_events(position, &events)
@@ -213,6 +216,7 @@ impl Connections {
             }
         }
 
+        self.notify_watchers();
         self.hold.on_role(view, self.settings.election_hold);
         if outputs.capacity() <= OUTPUTS_CAPACITY_MAX {
             self.outputs = outputs;
@@ -257,18 +261,37 @@ impl Connections {
         self.watches.sweep_for_added(watch_count);
     }
 
-    /// Notifies watchers of an applied transaction, and disconnects the clients of closed sessions.
+    /// Whether `output` can send a reply to a connection whose watch has fired, or close it.
+    fn may_affect_watcher(&self, output: &IterationOutput) -> bool {
+        match output {
+            IterationOutput::Applied(..) => false,
+            IterationOutput::Response(token, Outcome::Applied(..)) => {
+                self.submissions.connection_of(*token).is_some_and(|id| self.has_fired_watch(id))
+            }
+            _ => true,
+        }
+    }
+
+    fn has_fired_watch(&self, id: ConnectionId) -> bool {
+        self.table.get(id).is_some_and(|connection| connection.has_fired_watch)
+    }
+
+    /// Fires the watches of an applied transaction, and disconnects the clients of closed sessions.
     fn dispatch_events(&mut self, position: Position, events: &[znodes::Event]) {
+        self.fire_watches(position, events);
         for event in events {
             match event {
-                znodes::Event::SessionClosed(session) => self.session_closed(*session),
+                znodes::Event::SessionClosed(session) => {
+                    if self.table.of_session(*session).is_some_and(|id| self.has_fired_watch(id)) {
+                        self.notify_watchers();
+                    }
+                    self.session_closed(*session);
+                }
                 znodes::Event::Node { path, data_length, .. } => {
                     self.counters
                         .mntr
                         .write_per_namespace
                         .record_write(path, usize::try_from(*data_length).unwrap_or(0));
-                    let out = Responder { table: &mut self.table, counters: &mut self.counters };
-                    self.watches.fire(out, &self.settings.tree, position, event);
                 }
             }
         }

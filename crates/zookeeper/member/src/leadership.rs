@@ -124,7 +124,7 @@ impl Connections {
             .filter_map(|connection| connection.lease.as_mut())
             .for_each(|lease| lease.on_confirmed());
         for id in self.table.ids() {
-            if self.table.get(id).is_some_and(|connection| !connection.output.is_empty()) {
+            if self.table.get(id).is_some_and(|connection| connection.unsent_bytes() > 0) {
                 self.table.mark_dirty(id);
             }
         }

@@ -30,7 +30,7 @@
 //!
 //! Removing watches, restoring them and writing long listings for operators run in steps, so that
 //! other clients are served in between. A transaction is never split: closing a session deletes all
-//! its ephemeral nodes at once.
+//! its ephemeral nodes at once. Its watch events are then streamed (`backlog`).
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -42,6 +42,7 @@ extern crate std;
 mod ascii_credentials;
 mod audit;
 mod authenticate;
+mod backlog;
 mod backpressure;
 mod connection;
 mod connections;

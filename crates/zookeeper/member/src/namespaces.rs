@@ -5,8 +5,7 @@ use crate::Distribution;
 use crate::summary::SparseDistribution;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use alloc::string::String;
-use znodes::{OpResponse, Stat};
+use znodes::Stat;
 
 /// Maximum number of namespaces with metrics of their own. Java has no limit, but any client can
 /// create namespaces.
@@ -48,18 +47,6 @@ impl NamespaceSizes {
     /// Records a read that returned `content_bytes` of data or child names.
     pub(crate) fn record_read(&mut self, path: &str, content_bytes: usize) {
         update(&mut self.0, namespace(path), |sizes| sizes.add(read_size(path, content_bytes)));
-    }
-
-    /// Records a read from its result.
-    pub(crate) fn record_response(&mut self, path: &str, response: &OpResponse) {
-        match response {
-            OpResponse::Stat(_) => self.record_read(path, 0),
-            OpResponse::Data { stat, .. } => self.record_read(path, data_bytes(stat)),
-            OpResponse::Children { children, .. } => {
-                self.record_read(path, children.iter().map(String::len).sum())
-            }
-            _ => {}
-        }
     }
 
     pub(crate) fn record_write(&mut self, path: &str, data_bytes: usize) {

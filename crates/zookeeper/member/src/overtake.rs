@@ -15,7 +15,7 @@
 //!
 //! The log must not wait for a client, so these reads are served regardless of backpressure and of
 //! a hold. A write therefore reserves memory for their replies, and waits for the reads instead if
-//! there is none.
+//! there is none. If the replies outgrow all memory meanwhile, the connection is closed.
 
 use crate::connection::{Connection, WaitingRequest};
 use crate::table::ConnectionTable;
@@ -24,7 +24,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 use replica::RequestToken;
-use znodes::{Id, QueryOp, Tree};
+use znodes::{QueryOp, Tree};
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::txn;
 
@@ -32,8 +32,6 @@ use zookeeper_wire::txn;
 const GROWING_REPLY_BYTES_MIN: usize = 128 << 10;
 /// Approximate size of a reply header with a `Stat`.
 const FIXED_REPLY_BYTES: usize = 96;
-/// Number of names from which the size of a list of children is estimated.
-const SAMPLED_NAMES_MAX: usize = 8;
 
 /// What a connection's queue contains, as far as it decides whether a write may overtake.
 #[derive(Default)]
@@ -81,9 +79,10 @@ impl Connections {
 
         while write.follows_request(&self.table) && !view.work.is_over_budget() {
             self.complete_overtaken_sync(view, id);
+            self.close_if_reply_overflows(view.tree, id);
             match self.table.dequeue_ready(id, |_| true) {
                 Some(request) => self.reply_to(id, Some(view), view.now, request),
-                // The log has skipped an earlier write.
+                // The log has skipped an earlier write, or the connection is closed already.
                 None => self.close(id),
             }
         }
@@ -121,9 +120,12 @@ impl Connection {
                 op: QueryOp::Exists { .. } | QueryOp::GetAllChildrenNumber { .. },
                 ..
             } => FIXED_REPLY_BYTES,
-            RequestBody::Read { op, .. } => (self.estimate_reply(tree, op)
-                + self.summary.write_bytes_max)
-                .max(GROWING_REPLY_BYTES_MIN),
+            RequestBody::Read { op, .. } => {
+                // Each read of a multiRead can return what the writes before it have stored.
+                let reads = if let QueryOp::MultiRead(ops) = op { ops.len() } else { 1 };
+                let bytes = self.estimate_reply(tree, op) + reads * self.summary.write_bytes_max;
+                bytes.max(GROWING_REPLY_BYTES_MIN)
+            }
             RequestBody::SetWatches(renewal) => FIXED_REPLY_BYTES + renewal.bytes(),
             _ => FIXED_REPLY_BYTES,
         };
@@ -136,25 +138,22 @@ impl Connection {
             QueryOp::GetData { path } => {
                 tree.stat(path).map_or(0, |stat| stat.data_length as usize)
             }
-            QueryOp::GetChildren { path } => estimate_children(tree, path, &self.ids),
+            QueryOp::GetChildren { path } => tree.children_bytes(path),
+            QueryOp::GetAcl { path } => tree.acl_bytes(path),
             QueryOp::GetEphemerals { .. } => {
                 tree.ephemerals().get(&self.session).map_or(0, |paths| paths.bytes())
             }
-            QueryOp::MultiRead(ops) => ops.iter().map(|op| self.estimate_reply(tree, op)).sum(),
+            QueryOp::MultiRead(ops) => {
+                let bytes: usize = ops.iter().map(|op| self.estimate_reply(tree, op)).sum();
+                bytes.min(tree.settings().multi_read.response_bytes)
+            }
             QueryOp::WhoAmI => self.id_bytes(),
             QueryOp::Exists { .. }
-            | QueryOp::GetAcl { .. }
             | QueryOp::GetAllChildrenNumber { .. }
             | QueryOp::Sync { .. } => 0,
         };
         FIXED_REPLY_BYTES + content_bytes
     }
-}
-
-fn estimate_children(tree: &Tree, path: &str, ids: &[Id]) -> usize {
-    let Ok((names, stat)) = tree.children(path, ids) else { return 0 };
-    let name_bytes = names.take(SAMPLED_NAMES_MAX).map(|name| 4 + name.len()).max().unwrap_or(0);
-    name_bytes * stat.num_children as usize
 }
 
 impl OvertakingWrites {

@@ -26,6 +26,11 @@ use core::time::Duration;
 use znodes::Id;
 use zookeeper_wire::opcode;
 
+/// Maximum number of identities, and length of an ACL, for reads by a relay. A relay serves all
+/// reads of its input at once, and the server's thread may have to wait for it.
+const RELAYED_IDS_MAX: usize = 64;
+const RELAYED_ACL_ENTRIES_MAX: usize = 64;
+
 /// The nodes that the next flush withdraws and publishes.
 #[derive(Default)]
 pub(crate) struct Publisher {
@@ -96,6 +101,10 @@ impl Publisher {
         if !(self.is_serving && is_served && is_idle && logins.is_satisfied_by(&connection.ids)) {
             return None;
         }
+        if connection.ids.len() > RELAYED_IDS_MAX {
+            return None;
+        }
+
         // Ids are only ever added.
         if connection.shared_ids.len() != connection.ids.len() {
             connection.shared_ids = connection.ids.as_slice().into();
@@ -153,5 +162,7 @@ fn copy_for_relay(
         }
         children = Some(list.into());
     }
-    Some(PublishedNode { node: view.tree.share(read.path)?, children })
+    let node =
+        view.tree.share(read.path).filter(|node| node.acl.len() <= RELAYED_ACL_ENTRIES_MAX)?;
+    Some(PublishedNode { node, children })
 }

@@ -4,12 +4,12 @@ use crate::namespaces::{STAT_BYTES, data_bytes};
 use crate::reply::{ReplyTarget, Responder};
 use crate::watching::{WATCH_COST_BYTES, WatchTable};
 use crate::{ConnectionEventKind, ServerView, VirtualNodes, VirtualRequest};
-use alloc::string::String;
 use alloc::vec::Vec;
 use bytes::BytesMut;
-use znodes::{ErrorCode, MultiOpResult, OpResponse, QueryOp, Response, Stat};
+use znodes::{Access, ErrorCode, OpResponse, QueryOp, ReadableNode, Response, Stat};
 use zookeeper_wire::client::{
-    RequestBody, encode_added_watch, encode_children, encode_data, encode_header, encode_reply,
+    RequestBody, encode_added_watch, encode_children, encode_data, encode_header,
+    encode_multi_read, encode_reply,
 };
 use zookeeper_wire::opcode;
 
@@ -110,7 +110,7 @@ impl Reader<'_> {
             | QueryOp::GetChildren { path } => {
                 self.read_node(&path, watch);
             }
-            QueryOp::MultiRead(ops) => self.multi_read(ops),
+            QueryOp::MultiRead(ops) => self.multi_read(&ops),
             read => {
                 let response = self.query_tree(&read);
                 self.send_response(&response);
@@ -137,8 +137,8 @@ impl Reader<'_> {
         if watch && matches!(response, Ok(_) | Err(ErrorCode::NoNode)) {
             self.watches.live.watch_data(path, id);
         }
-        if let Ok(response) = &response {
-            self.out.counters.mntr.read_per_namespace.record_response(path, response);
+        if response.is_ok() {
+            self.out.counters.mntr.read_per_namespace.record_read(path, 0);
         }
         self.send_response(&response);
     }
@@ -185,71 +185,61 @@ impl Reader<'_> {
     fn list_children(&mut self, path: &str, watch: bool) {
         let view = self.view;
         let ReplyTarget { id, xid, op, .. } = self.to;
-        let Some(connection) = self.out.table.get_mut(id) else { return };
-        let (names, stat) = match view.tree.children(path, &connection.ids) {
-            Ok(found) => found,
+        let Some(connection) = self.out.table.get(id) else { return };
+        let found = view.tree.readable_node(path, &Access::new(&connection.ids));
+        let node = match found {
+            Ok(node) => node,
             Err(error) => return self.send_response(&Err(error)),
         };
+
         if watch {
             self.watches.live.watch_children(path, id);
         }
-
-        // The size is known only afterwards. Splitting and rejoining the buffer copies nothing.
-        let start = connection.output.len();
-        let mut name_bytes = 0;
-        encode_children(
-            xid,
-            view.zxid,
-            op,
-            names.inspect(|name| name_bytes += name.len()),
-            &stat,
-            &mut connection.output,
-        );
-        self.out.counters.mntr.read_per_namespace.record_read(path, name_bytes);
-        let encoded = connection.output.split_off(start);
-        self.reply_within_limit(encoded.len(), |out| out.unsplit(encoded));
+        let (content_bytes, list_bytes) = content_sizes(opcode::GET_CHILDREN, node);
+        self.out.counters.mntr.read_per_namespace.record_read(path, content_bytes);
+        self.reply_within_limit(STAT_BYTES + list_bytes, |out| {
+            encode_children(xid, view.zxid, op, node.children(), &node.stat(), out)
+        });
     }
 
-    /// Serves multiRead. Each read succeeds or fails independently. The total size is checked after
-    /// each one.
-    fn multi_read(&mut self, ops: Vec<QueryOp>) {
-        let limits = self.view.tree.settings().multi_read;
+    /// Serves multiRead. Each read succeeds or fails independently. The reply is measured before
+    /// any of it is built.
+    fn multi_read(&mut self, ops: &[QueryOp]) {
+        /// Size of a result's header and of a length field.
+        const RESULT_BYTES: usize = 9 + 4;
+
+        let view = self.view;
+        let ReplyTarget { id, xid, .. } = self.to;
+        let limits = view.tree.settings().multi_read;
         if ops.len() > limits.ops {
             return self.reply_with_code(ErrorCode::BadArguments.number());
         }
 
-        let mut results = Vec::with_capacity(ops.len());
+        let Some(connection) = self.out.table.get(id) else { return };
+        let access = Access::new(&connection.ids);
+        let mut reads = Vec::with_capacity(ops.len());
         let mut bytes = 0;
         for read in ops {
-            let kind = if matches!(read, QueryOp::GetData { .. }) {
-                opcode::GET_DATA
-            } else {
-                opcode::GET_CHILDREN
+            let (kind, path) = match read {
+                QueryOp::GetData { path } => (opcode::GET_DATA, path),
+                QueryOp::GetChildren { path } => (opcode::GET_CHILDREN, path),
+                _ => unreachable!("the decoder accepts no other read in a multiRead"),
             };
-            let response = self.query_tree(&read);
-            if let (QueryOp::GetData { path } | QueryOp::GetChildren { path }, Ok(response)) =
-                (&read, &response)
-            {
-                self.out.counters.mntr.read_per_namespace.record_response(path, response);
+            let result = view.tree.readable_node(path, &access);
+            if let Ok(node) = result {
+                let (content_bytes, encoded_bytes) = content_sizes(kind, node);
+                self.out.counters.mntr.read_per_namespace.record_read(path, content_bytes);
+                bytes += encoded_bytes;
             }
-
-            bytes += response.as_ref().map_or(0, content_size);
-            if bytes > limits.response_bytes {
-                self.view.work.add(bytes);
-                return self.reply_with_code(ErrorCode::BadArguments.number());
-            }
-            if bytes > self.reply_limit() {
-                self.view.work.add(bytes);
-                return self.reject_too_long(bytes, self.reply_limit());
-            }
-
-            results.push(match response {
-                Ok(response) => MultiOpResult::Done { kind, response },
-                Err(error) => MultiOpResult::Failed { code: error.number() },
-            });
+            reads.push((kind, result));
         }
 
-        self.send_response(&Ok(OpResponse::Multi(results)));
+        if bytes > limits.response_bytes {
+            return self.reply_with_code(ErrorCode::BadArguments.number());
+        }
+        self.reply_within_limit(bytes + ops.len() * (RESULT_BYTES + STAT_BYTES), |out| {
+            encode_multi_read(xid, view.zxid, &reads, out)
+        });
     }
 
     fn query_tree(&self, op: &QueryOp) -> Response {
@@ -272,13 +262,19 @@ impl Reader<'_> {
 
     /// Appends a reply with an estimated size of `bytes`, unless that exceeds the limit.
     fn reply_within_limit(&mut self, bytes: usize, encode: impl FnOnce(&mut BytesMut)) {
-        self.view.work.add(bytes);
-        let limit = self.reply_limit();
-        if bytes > limit { self.reject_too_long(bytes, limit) } else { self.reply(encode) }
-    }
+        /// Upper bound of a reply's size beyond the estimate.
+        const HEADER_BYTES: usize = 32;
 
-    fn reply_limit(&self) -> usize {
-        REPLY_BYTES_MAX.max(self.frame_bytes_max)
+        let limit = REPLY_BYTES_MAX.max(self.frame_bytes_max);
+        if bytes > limit {
+            return self.reject_too_long(bytes, limit);
+        }
+        self.view.work.add(bytes);
+        self.reply(|out| {
+            // Growing in steps would take up to twice the memory.
+            out.reserve(HEADER_BYTES + bytes);
+            encode(out);
+        });
     }
 
     /// Java sends such a reply, and its client drops the connection. Applications therefore split a
@@ -299,28 +295,27 @@ impl Reader<'_> {
     }
 }
 
-/// Approximate encoded size of a result.
-fn result_size(result: &MultiOpResult) -> usize {
-    const HEADER: usize = 9;
-    HEADER
-        + match result {
-            MultiOpResult::Done { response, .. } => response_size(response),
-            MultiOpResult::Failed { .. } => 4,
-        }
-}
-
-fn response_size(response: &OpResponse) -> usize {
-    STAT_BYTES + content_size(response)
-}
-
-/// Encoded size of a response's variable part.
-fn content_size(response: &OpResponse) -> usize {
-    let strings = |strings: &[String]| strings.iter().map(|string| string.len() + 4).sum::<usize>();
-    match response {
-        OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
-        OpResponse::Children { children, .. } => strings(children),
-        OpResponse::Paths(paths) => strings(paths),
-        OpResponse::Multi(results) => results.iter().map(result_size).sum(),
-        _ => 0,
+/// The length of a node's data or of its children's names, without and with the names' length
+/// fields.
+fn content_sizes(op: i32, node: ReadableNode<'_>) -> (usize, usize) {
+    if op == opcode::GET_DATA {
+        let bytes = node.data().map_or(0, <[u8]>::len);
+        return (bytes, bytes);
     }
+    let bytes = node.child_name_bytes();
+    (bytes, bytes + 4 * node.stat().num_children as usize)
+}
+
+/// Approximate encoded size of a response that is not encoded directly from the tree.
+fn response_size(response: &OpResponse) -> usize {
+    let content_bytes = match response {
+        OpResponse::Data { data, .. } => data.as_ref().map_or(0, bytes::Bytes::len),
+        OpResponse::Paths(paths) => paths.iter().map(|path| 4 + path.len()).sum(),
+        OpResponse::Acl { acl, .. } => {
+            acl.iter().map(|entry| 12 + entry.id.scheme.len() + entry.id.id.len()).sum()
+        }
+        OpResponse::WhoAmI(ids) => ids.iter().map(|id| 8 + id.scheme.len() + id.user.len()).sum(),
+        _ => 0,
+    };
+    STAT_BYTES + content_bytes
 }

@@ -38,6 +38,8 @@ pub struct ConnectionRelay {
     output: BytesMut,
     /// Total bytes ever appended to `input`.
     forwarded_bytes: u64,
+    /// Whether the output counts as full until the socket takes it.
+    awaits_drain: bool,
     permit: Option<ReadPermit>,
     reads: Option<RelayedReads>,
 }
@@ -106,6 +108,7 @@ impl ConnectionRelay {
     pub fn take_output(&mut self, empty: &mut BytesMut) {
         assert!(empty.is_empty(), "unsent output would be lost");
         core::mem::swap(&mut self.output, empty);
+        self.awaits_drain = false;
     }
 
     /// Serves the request at the start of `bytes` if permitted, and returns its length.
@@ -204,7 +207,16 @@ impl ConnectionRelay {
 
     /// Whether the output buffer has capacity.
     pub fn has_output_capacity(&self) -> bool {
-        self.output.len() < BUFFER_BYTES
+        self.output.len() < BUFFER_BYTES && !self.awaits_drain
+    }
+
+    /// Revokes the permit, and returns whether output is pending. If so, the relay counts as full
+    /// until the socket takes that output. Thousands of watchers may get a long stream at once, and
+    /// each then holds one chunk here instead of a full buffer.
+    pub fn await_drain(&mut self) -> bool {
+        self.permit = None;
+        self.awaits_drain = !self.output.is_empty();
+        self.awaits_drain
     }
 
     /// Implements [`crate::Sockets::send`].

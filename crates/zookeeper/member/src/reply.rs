@@ -77,14 +77,16 @@ impl Responder<'_> {
         encode: impl FnOnce(&mut BytesMut),
     ) -> Option<usize> {
         let connection = self.table.get_mut(id)?;
-        let start = connection.output.len();
-        encode(&mut connection.output);
-        connection.zxid_seen = connection
-            .zxid_seen
-            .max(raise_zxid(&mut connection.output[start..], connection.zxid_seen));
-        connection.reply_bytes = connection.output.len();
+        let zxid_min = connection.zxid_seen;
+        let out = connection.last_buffer_mut();
+        let start = out.len();
+        encode(out);
+        let bytes = out.len() - start - 4;
+        let zxid = raise_zxid(&mut out[start..], zxid_min);
+
+        connection.zxid_seen = connection.zxid_seen.max(zxid);
+        connection.reply_bytes = connection.unsent_bytes();
         connection.stats.sent += 1;
-        let bytes = connection.output.len() - start - 4;
         self.counters.srvr.record_sent(bytes);
         self.table.mark_dirty(id);
         Some(bytes)

@@ -8,6 +8,7 @@ use crate::order::Admission;
 use crate::overtake::OvertakingWrite;
 use crate::read::{Reader, SimpleRead, header};
 use crate::reply::{EncodedReply, ReplyTarget, Responder};
+use crate::view::ACL_ENTRY_COST_BYTES;
 use crate::{
     ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind,
 };
@@ -422,10 +423,15 @@ impl Connections {
             self.serve_locally(view, id, call, received_at);
         } else {
             connection.on_read(view.tree, &call.request);
-            self.table.enqueue(
-                id,
-                WaitingRequest::Local { request: Box::new(call), bytes: frame_bytes, received_at },
-            );
+            let bytes = match &call.request {
+                RequestBody::SetWatches(renewal) => renewal.bytes(),
+                RequestBody::Read { op: QueryOp::MultiRead(ops), .. } => {
+                    frame_bytes + ops.capacity() * size_of::<QueryOp>()
+                }
+                _ => frame_bytes,
+            };
+            self.table
+                .enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes, received_at });
         }
     }
 
@@ -487,12 +493,12 @@ impl Connections {
         let mut request =
             ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
         let token = self.submissions.token();
+        let expansion_bytes = self.settings.tree.auth_expansion_bytes(&request.op, &request.ids);
         let bytes = frame_bytes + connection.id_bytes();
-
         let overtaking =
             OvertakingWrite { connection: id, token, reserved_bytes: connection.overtaken_bytes() };
         self.submissions.overtaking.insert((session, request.cxid), overtaking);
-        connection.on_write(frame_bytes);
+        connection.on_write(frame_bytes + expansion_bytes);
 
         if let Some(audit) = &mut self.audit {
             audit.on_submitted(&self.settings, connection, token, &request.op);
@@ -511,7 +517,7 @@ impl Connections {
             token,
             id,
             request,
-            bytes + added_bytes,
+            bytes + added_bytes.max(expansion_bytes),
             trace,
         );
     }
@@ -618,6 +624,7 @@ impl Connections {
             close_reason: None,
         };
         let result = read(&mut reader);
+        view.work.add(view.tree.take_checked_entries().saturating_mul(ACL_ENTRY_COST_BYTES));
 
         if let Some(reason) = reader.close_reason {
             self.log_event(to.id, reason);

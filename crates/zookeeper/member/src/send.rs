@@ -1,8 +1,10 @@
 //! Output to clients.
 
+use crate::backlog::Delivery;
 use crate::backpressure::{Backpressure, OUTPUT_BYTES_HIGH};
 use crate::connection::{Connection, ConnectionStage};
 use crate::publisher::Publisher;
+use crate::view::ReplyBytesThisStep;
 use crate::{
     ConnectionId, Connections, PublishedNodes, PublishedUpdate, ReadPermit, RelayedReads,
     ServerView,
@@ -26,6 +28,12 @@ pub trait Sockets {
         output: &mut BytesMut,
         permit: Option<ReadPermit>,
     ) -> SendResult;
+
+    /// Like [`Sockets::send`] without a permit, for output of which more follows. A relay should
+    /// first [be drained](crate::ConnectionRelay::await_drain).
+    fn send_chunk(&mut self, id: ConnectionId, output: &mut BytesMut) -> SendResult {
+        self.send(id, output, None)
+    }
 
     /// Updates the [published nodes](Connections::begin_publishing).
     fn update(&mut self, update: PublishedUpdate);
@@ -66,15 +74,16 @@ impl Connections {
     }
 
     fn send_dirty(&mut self, sockets: &mut dyn Sockets) {
+        let work = ReplyBytesThisStep::default();
         let mut cursor = 0;
         // Sending can mark a connection dirty again.
         while let Some(id) = self.table.next_dirty(&mut cursor) {
-            self.send(sockets, id);
+            self.send(sockets, id, &work);
             self.account_memory(id);
         }
     }
 
-    fn send(&mut self, sockets: &mut dyn Sockets, id: ConnectionId) {
+    fn send(&mut self, sockets: &mut dyn Sockets, id: ConnectionId, work: &ReplyBytesThisStep) {
         let Some(connection) = self.table.get(id) else { return };
         if self.is_draining && connection.queue.is_empty() {
             self.close(id);
@@ -97,14 +106,24 @@ impl Connections {
             }
             _ => None,
         };
-        let output_bytes = connection.output.len();
-        connection.output_len_max = connection.output_len_max.max(output_bytes);
-        let result = sockets.send(id, &mut connection.output, permit);
-        let sent_bytes = output_bytes - connection.output.len();
+        let unsent_bytes = connection.unsent_bytes();
+        if !connection.backlog.is_empty() {
+            let settings = &self.settings.tree;
+            connection.fill_output(&mut Delivery { settings, counters: &mut self.counters, work });
+        }
+        let has_backlog = !connection.backlog.is_empty();
+        connection.output_len_max = connection.output_len_max.max(connection.output.len());
+        let result = if has_backlog {
+            sockets.send_chunk(id, &mut connection.output)
+        } else {
+            sockets.send(id, &mut connection.output, permit)
+        };
+        let sent_bytes = unsent_bytes - connection.unsent_bytes();
         self.tracer.on_sent(connection, sent_bytes);
         connection.on_sent(sent_bytes, now);
 
         match result {
+            SendResult::All if has_backlog => {}
             SendResult::All if connection.stage == ConnectionStage::Closing => {
                 return sockets.hang_up(id, self.confirmations.reset_at(connection, is_holding));
             }
@@ -129,7 +148,8 @@ impl Connections {
             connection.output = BytesMut::from(&connection.output[..]);
             connection.output_len_max = connection.output.len();
         }
-        sockets.resume_reading(id, self.has_more(id));
+        let has_next_chunk = has_backlog && result == SendResult::All;
+        sockets.resume_reading(id, has_next_chunk || self.has_more(id));
     }
 
     /// Whether the connection has requests that can be served now, after being paused for output
@@ -202,7 +222,7 @@ fn withhold_output(connection: &mut Connection, is_leaderless: bool) -> bool {
         return true;
     }
     if is_leaderless {
-        connection.output.clear();
+        connection.discard_output();
     }
-    !connection.output.is_empty()
+    connection.unsent_bytes() > 0
 }

@@ -216,6 +216,10 @@ impl Submissions {
         self.in_flight.range((session, i32::MIN)..=(session, i32::MAX)).next().is_some()
     }
 
+    pub(crate) fn connection_of(&self, token: RequestToken) -> Option<ConnectionId> {
+        self.awaiting.get(&token).map(|request| request.connection)
+    }
+
     /// The query of `token`, if that is a client's sync.
     pub(crate) fn sync(&self, token: RequestToken) -> Option<&Query> {
         self.awaiting.get(&token)?.sync.as_deref()

@@ -1,5 +1,6 @@
 //! The table of connections, with the indexes and totals that follow its entries.
 
+use crate::backlog::RetainedMemory;
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
 use crate::{ConnectionId, DecodedWrites};
 use alloc::collections::BTreeMap;
@@ -14,6 +15,8 @@ pub(crate) struct ConnectionTable {
     by_session: BTreeMap<i64, ConnectionId>,
     /// Connections to process at the end of the iteration or on the next flush.
     dirty: Vec<ConnectionId>,
+    /// The event batches that the connections share.
+    pub(crate) retained: RetainedMemory,
     /// Number of pending requests across all connections.
     outstanding: usize,
     /// Bytes buffered across all connections.
@@ -98,6 +101,12 @@ impl ConnectionTable {
         self.slots.iter().filter_map(|slot| slot.connection.as_ref())
     }
 
+    /// Iterates over the connections from slot `first` on, with their slots.
+    pub(crate) fn all_from(&self, first: usize) -> impl Iterator<Item = (usize, &Connection)> {
+        let slots = self.slots.iter().enumerate().skip(first);
+        slots.filter_map(|(index, slot)| Some((index, slot.connection.as_ref()?)))
+    }
+
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         self.slots.iter_mut().filter_map(|slot| slot.connection.as_mut())
     }
@@ -116,7 +125,7 @@ impl ConnectionTable {
     }
 
     pub(crate) fn output_len(&self, id: ConnectionId) -> usize {
-        self.get(id).map_or(0, |connection| connection.output.len())
+        self.get(id).map_or(0, Connection::unsent_bytes)
     }
 
     pub(crate) fn of_session(&self, session: i64) -> Option<ConnectionId> {
@@ -201,7 +210,7 @@ impl ConnectionTable {
     }
 
     pub(crate) fn buffered_bytes(&self) -> usize {
-        self.buffered_bytes
+        self.buffered_bytes + self.retained.bytes()
     }
 
     pub(crate) fn input_bytes(&self) -> usize {
@@ -210,7 +219,7 @@ impl ConnectionTable {
 
     /// Updates a connection's memory accounting.
     pub(crate) fn account_memory(&mut self, id: ConnectionId, optional_bytes_max: usize) {
-        let buffered_bytes = self.buffered_bytes;
+        let buffered_bytes = self.buffered_bytes();
         let Some(connection) = self.get_mut(id) else { return };
         if buffered_bytes + connection.decoded.bytes() > optional_bytes_max {
             connection.decoded = DecodedWrites::default();

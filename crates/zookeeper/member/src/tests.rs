@@ -2,6 +2,8 @@
 
 mod activity;
 mod audit;
+mod backlogs;
+mod costs;
 mod disconnects;
 mod elections;
 mod hostile;
@@ -142,6 +144,18 @@ impl Harness {
         result
     }
 
+    /// Connects a client with a persistent watch.
+    fn watcher(&mut self, path: &str, mode: znodes::AddMode) -> ConnectionId {
+        let id = self.client();
+        let request = zookeeper_wire::client::RequestBody::AddWatch { path: path.to_owned(), mode };
+        self.call(
+            id,
+            &RequestWithHeader { xid: 1, op: zookeeper_wire::opcode::ADD_WATCH, request },
+        );
+        self.output(id);
+        id
+    }
+
     /// Connects a new client.
     fn connect(&mut self) -> ConnectionId {
         self.connect_from("127.0.0.1:40000").expect("below the connection limit")
@@ -269,7 +283,16 @@ impl Harness {
         let Some(connection) = self.connections.table.get_mut(id) else { return BytesMut::new() };
         connection.is_socket_full = false;
         connection.output_len_max = 0;
-        core::mem::take(&mut connection.output)
+        let mut output = core::mem::take(&mut connection.output);
+        while !connection.backlog.is_empty() {
+            connection.fill_output(&mut crate::backlog::Delivery {
+                settings: self.tree.settings(),
+                counters: &mut self.connections.counters,
+                work: &ReplyBytesThisStep::default(),
+            });
+            output.extend_from_slice(&core::mem::take(&mut connection.output));
+        }
+        output
     }
 
     fn frames(&mut self, id: ConnectionId) -> Vec<Bytes> {

@@ -248,7 +248,7 @@ impl Tracer {
         // │ length: int │ xid: int │ zxid: long │ error: int │
         if let Some(connection) = table.get(trace.connection)
             && let Some(code) =
-                connection.output.get(reply_start + 16..).and_then(<[u8]>::first_chunk)
+                connection.appended_since(reply_start).get(16..).and_then(<[u8]>::first_chunk)
         {
             trace.started_at = Some(now);
             trace.code = Some(i32::from_be_bytes(*code));
@@ -455,5 +455,5 @@ fn users_of(table: &mut ConnectionTable, settings: &Settings, id: ConnectionId) 
 
 /// The offset of the end of the connection's output stream.
 fn output_end(connection: &Connection) -> u64 {
-    connection.traces.sent_bytes + connection.output.len() as u64
+    connection.traces.sent_bytes + connection.unsent_bytes() as u64
 }

@@ -93,9 +93,10 @@ fn leader_epoch_start(status: &Status, standalone: bool, serving: bool) -> Posit
 /// Budget of reply bytes per step, across all clients, before yielding to other work on this
 /// thread.
 pub(crate) const STEP_BUDGET_BYTES: usize = 1 << 20;
+/// Cost of checking one entry of a long ACL against that budget.
+pub(crate) const ACL_ENTRY_COST_BYTES: usize = 64;
 
-/// Bytes of replies built in one step. This can exceed the queued output, because an oversized
-/// reply is built and then discarded.
+/// Bytes of replies built in one step, and other work converted to bytes.
 #[derive(Default)]
 pub(crate) struct ReplyBytesThisStep(Cell<usize>);
 

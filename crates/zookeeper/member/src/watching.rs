@@ -1,17 +1,18 @@
 //! Registers watches and delivers watch events.
 
-use crate::ConnectionId;
+use crate::backlog::{Delivery, EventBatch};
+use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{ConnectionStage, WaitingRequest};
 use crate::read::Reader;
 use crate::reply::{ReplyTarget, Responder};
-use crate::table::ConnectionTable;
-use crate::view::STEP_BUDGET_BYTES;
+use crate::view::{ReplyBytesThisStep, STEP_BUDGET_BYTES};
+use crate::{ConnectionId, Connections, MntrCounters};
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
-use alloc::sync::Arc;
-use bytes::{Bytes, BytesMut};
+use alloc::rc::Rc;
+use alloc::vec::Vec;
 use consensus::Position;
-use znodes::{Acl, Event, FiredWatch, Permissions, SetWatches, WatchEventKind, Watches};
+use znodes::{Event, FiredWatch, Notification, SetWatches, Triggered, WatchEventKind, Watches};
 use zookeeper_wire::client::{RequestBody, RequestWithHeader, encode_event};
 
 /// Events that a client missed while disconnected have no zxid.
@@ -19,6 +20,9 @@ const MISSED_EVENT_ZXID: i64 = -1;
 /// Maximum number of watches added or removed per step, before yielding to other work on this
 /// thread.
 const WATCH_BATCH_SIZE: usize = 1000;
+/// Maximum ratio of the remaining watches of setWatches to one batch. Every step moves and measures
+/// the remaining ones.
+const RESTORE_REMAINDER_RATIO: usize = 32;
 /// Cost of one watch against the step budget.
 pub(crate) const WATCH_COST_BYTES: usize = STEP_BUDGET_BYTES / WATCH_BATCH_SIZE;
 /// Maximum number of watches removed synchronously when a connection closes.
@@ -28,30 +32,112 @@ const REMOVE_ON_CLOSE_MAX: usize = 16;
 #[derive(Default)]
 pub(crate) struct WatchTable {
     pub(crate) live: Watches<ConnectionId>,
+    fired: FiredWatches,
     /// Closed connections whose watches have yet to be removed.
     sweep_queue: VecDeque<ConnectionId>,
     /// Orphaned watches, to be freed in the background.
     discarded: Option<Watches<ConnectionId>>,
 }
 
-impl WatchTable {
-    /// Notifies the watchers of a node that a transaction has changed.
-    pub(crate) fn fire(
-        &mut self,
-        mut out: Responder<'_>,
-        tree: &znodes::Settings,
-        position: Position,
-        event: &Event,
-    ) {
-        if self.live.is_empty() {
+/// The watches that have fired in this iteration, and whose events are not in any output yet.
+/// Consecutive transactions share one batch, so that a burst of them costs a watcher one cursor.
+#[derive(Default)]
+struct FiredWatches {
+    triggered: Triggered<ConnectionId>,
+    /// Each watcher with the index of each of its groups.
+    memberships: Vec<(ConnectionId, usize)>,
+    path_bytes: usize,
+}
+
+impl Connections {
+    /// Fires the watches on the nodes that a transaction has changed. [`Self::notify_watchers`]
+    /// must follow before a watcher gets other output, or is closed.
+    pub(crate) fn fire_watches(&mut self, position: Position, events: &[Event]) {
+        if self.watches.live.is_empty() {
             return;
         }
-        let fired =
-            self.live.fire(event, |watcher, _, acl| may_read(out.table, tree, watcher, acl));
-        out.count_fired(&fired);
-        out.notify_watchers(position.zxid() as i64, &fired);
+        let FiredWatches { triggered, memberships, path_bytes } = &mut self.watches.fired;
+        let first_notification = triggered.notifications.len();
+        let first_group = triggered.groups.len();
+        self.watches.live.fire(position.zxid() as i64, events, triggered);
+
+        for notification in &triggered.notifications[first_notification..] {
+            count_watches(&mut self.counters.mntr, notification);
+            *path_bytes += notification.path.len();
+        }
+        for (group, index) in triggered.groups[first_group..].iter().zip(first_group..) {
+            for &id in &group.watchers {
+                let Some(connection) = self.table.get_mut(id) else { continue };
+                connection.has_fired_watch = true;
+                memberships.push((id, index));
+            }
+        }
+
+        // A slow watcher keeps its whole batch in memory.
+        if *path_bytes > STEP_BUDGET_BYTES {
+            self.notify_watchers();
+        }
     }
 
+    /// Appends the events of the fired watches to their watchers' output.
+    pub(crate) fn notify_watchers(&mut self) {
+        let FiredWatches { triggered, mut memberships, .. } =
+            core::mem::take(&mut self.watches.fired);
+        if memberships.is_empty() {
+            return;
+        }
+
+        memberships.sort_unstable();
+        let by_watcher = || memberships.chunk_by(|first, second| first.0 == second.0);
+        let groups = triggered.groups.into_iter().map(|group| group.notifications);
+        let batch = Rc::new(EventBatch::new(by_watcher().count(), triggered.notifications, groups));
+        for memberships in by_watcher() {
+            self.notify_watcher(
+                memberships[0].0,
+                &batch,
+                memberships.iter().map(|&(_, group)| group),
+            );
+        }
+    }
+
+    fn notify_watcher(
+        &mut self,
+        id: ConnectionId,
+        batch: &Rc<EventBatch>,
+        groups: impl Iterator<Item = usize>,
+    ) {
+        let memory = self.table.retained.clone();
+        let Some(connection) = self.table.get_mut(id) else { return };
+        connection.has_fired_watch = false;
+        if connection.stage == ConnectionStage::Closing {
+            return;
+        }
+
+        // The batch limits the copies, so they need no budget.
+        let work = &ReplyBytesThisStep::default();
+        let settings = &self.settings.tree;
+        let mut delivery = Delivery { settings, counters: &mut self.counters, work };
+        connection.append_events(batch, groups, &memory, &mut delivery);
+
+        // One iteration can apply thousands of transactions before the next flush counts them.
+        if connection.unread_event_bytes() > SMALL_BUFFER_BYTES {
+            self.account_memory(id);
+        }
+        self.table.mark_dirty(id);
+    }
+}
+
+fn count_watches(counters: &mut MntrCounters, notification: &Notification) {
+    let summary = match notification.event {
+        WatchEventKind::Created => &mut counters.node_created_watch_count,
+        WatchEventKind::Deleted => &mut counters.node_deleted_watch_count,
+        WatchEventKind::DataChanged => &mut counters.node_changed_watch_count,
+        WatchEventKind::ChildrenChanged => &mut counters.node_children_watch_count,
+    };
+    summary.add(notification.watches as u64);
+}
+
+impl WatchTable {
     /// Starts removing a closed connection's watches. The remainder is swept later, and delivers no
     /// events in the meantime.
     pub(crate) fn unwatch(&mut self, id: ConnectionId) {
@@ -109,8 +195,9 @@ impl Reader<'_> {
         let view = self.view;
         let ReplyTarget { id, xid, op, received_at } = self.to;
         let ids = self.out.table.get(id).map_or(&[][..], |connection| &connection.ids);
-        let missed = self.watches.live.restore(view.tree, id, ids, &mut renewal, WATCH_BATCH_SIZE);
-        self.out.notify_watchers(MISSED_EVENT_ZXID, &missed);
+        let limit = WATCH_BATCH_SIZE.max(renewal.len() / RESTORE_REMAINDER_RATIO);
+        let missed = self.watches.live.restore(view.tree, id, ids, &mut renewal, limit);
+        self.out.append_missed_events(id, &missed);
         if !renewal.is_empty() {
             view.work.add(STEP_BUDGET_BYTES + 1);
             let bytes = renewal.bytes();
@@ -130,61 +217,16 @@ impl Reader<'_> {
 }
 
 impl Responder<'_> {
-    fn count_fired(&mut self, fired: &[FiredWatch<ConnectionId>]) {
-        let mut counts = [0; 4];
-        for FiredWatch { event, .. } in fired {
-            counts[event.number() as usize - 1] += 1;
-        }
-        let [created, deleted, changed, children] = counts;
-        let counters = &mut self.counters.mntr;
-        let summaries = [
-            (&mut counters.node_created_watch_count, created),
-            (&mut counters.node_deleted_watch_count, deleted),
-            (&mut counters.node_changed_watch_count, changed),
-            (&mut counters.node_children_watch_count, children),
-        ];
-        for (summary, count) in summaries.into_iter().filter(|(_, count)| *count > 0) {
-            summary.add(count);
-        }
-    }
-
-    /// Appends events to the watchers' output, ahead of the reply to any later request.
-    fn notify_watchers(&mut self, zxid: i64, fired: &[FiredWatch<ConnectionId>]) {
-        // All watchers of one change get the same bytes.
-        let mut last: Option<(WatchEventKind, Arc<str>, Bytes)> = None;
-        for FiredWatch { watcher, event, path } in fired {
-            let frame = match &last {
-                Some((kind, last_path, frame)) if kind == event && Arc::ptr_eq(last_path, path) => {
-                    frame.clone()
-                }
-                _ => {
-                    let mut frame = BytesMut::new();
-                    encode_event(zxid, *event, path, &mut frame);
-                    frame.freeze()
-                }
-            };
-            last = Some((*event, path.clone(), frame.clone()));
-            let Some(connection) = self.table.get_mut(*watcher) else { continue };
-            connection.output.extend_from_slice(&frame);
-            connection.event_bytes += frame.len();
-            connection.zxid_seen = connection.zxid_seen.max(zxid);
+    fn append_missed_events(&mut self, id: ConnectionId, missed: &[FiredWatch<ConnectionId>]) {
+        let Some(connection) = self.table.get_mut(id) else { return };
+        for FiredWatch { event, path, .. } in missed {
+            let start = connection.unsent_bytes();
+            encode_event(MISSED_EVENT_ZXID, *event, path, connection.last_buffer_mut());
+            let bytes = connection.unsent_bytes() - start;
+            connection.event_bytes += bytes;
             connection.stats.sent += 1;
-            self.counters.mntr.watch_bytes += (frame.len() - 4) as u64;
-            self.counters.srvr.record_sent(frame.len() - 4);
-            self.table.mark_dirty(*watcher);
+            self.counters.record_event(bytes - 4);
         }
+        self.table.mark_dirty(id);
     }
-}
-
-/// Watchers without read permission on a node get no events for it (CVE-2024-23944).
-fn may_read(
-    table: &ConnectionTable,
-    tree: &znodes::Settings,
-    watcher: ConnectionId,
-    acl: &[Acl],
-) -> bool {
-    table.get(watcher).is_some_and(|connection| {
-        connection.stage != ConnectionStage::Closing
-            && tree.allows(acl, Permissions::READ, &connection.ids)
-    })
 }

@@ -43,6 +43,8 @@ pub(crate) fn execute(
     let is_available =
         (clients.serves_clients() || clients.is_read_only()) && clients.is_allowed(word);
     let list = match word {
+        FourLetterWord::Cons if is_available => return lists::cons(clients),
+        FourLetterWord::Stat if is_available => return state::stat(clients),
         FourLetterWord::Dump if is_available => lists::dump,
         FourLetterWord::Wchc if is_available => lists::wchc,
         FourLetterWord::Wchp if is_available => lists::wchp,
@@ -103,12 +105,10 @@ fn unpaged_response(
     match word {
         FourLetterWord::Conf => settings::conf(clients),
         FourLetterWord::Dirs => settings::dirs(clients),
-        FourLetterWord::Cons => lists::cons(clients),
         FourLetterWord::Hash => lists::hash(clients),
         FourLetterWord::Wchs => lists::wchs(clients),
         FourLetterWord::Mntr => state::mntr(clients, login),
-        FourLetterWord::Srvr => state::srvr(clients, false),
-        FourLetterWord::Stat => state::srvr(clients, true),
+        FourLetterWord::Srvr => state::srvr(clients),
         FourLetterWord::Crst => {
             clients.reset_connections();
             actor.log("connection_stat_reset", "ok");
@@ -125,6 +125,8 @@ fn unpaged_response(
         | FourLetterWord::Envi
         | FourLetterWord::TelnetClose
         | FourLetterWord::Isro
+        | FourLetterWord::Cons
+        | FourLetterWord::Stat
         | FourLetterWord::Dump
         | FourLetterWord::Wchc
         | FourLetterWord::Wchp => {

@@ -298,7 +298,10 @@ impl Tree {
         node.data = data.map(Bytes::copy_from_slice);
         let after = node.data_length();
         self.data_size = self.data_size - before as u64 + after as u64;
-        (node.path.clone(), after as i64 - before as i64)
+        let path = node.path.clone();
+        let growth = after as i64 - before as i64;
+        self.nodes.count_growth(slot, growth);
+        (path, growth)
     }
 
     fn set_acl(&mut self, path: &str, acl: Vec<Acl>, version: i32) -> Result<Stat, ErrorCode> {
@@ -356,14 +359,9 @@ impl Tree {
     /// `DataTree.updateQuotaForPath`).
     pub(crate) fn recompute_quota_usage(&mut self, quota_path: &str) {
         let Some(slot) = self.nodes.find(&quota::stats_of(quota_path)) else { return };
-        let mut count = 0;
-        let mut bytes = 0;
-        if let Some(top) = self.nodes.find(quota_path) {
-            for node in self.nodes.subtree(top) {
-                count += 1;
-                bytes += node.data_length() as i64;
-            }
-        }
+        let top = self.nodes.find(quota_path);
+        let count = top.map_or(0, |top| i64::from(self.nodes.get(top).descendants()) + 1);
+        let bytes = top.map_or(0, |top| self.nodes.subtree_bytes(top));
         self.put_data(slot, Some(QuotaValues::new(count, bytes).to_string().as_bytes()));
     }
 }

@@ -1,35 +1,15 @@
-//! Permission checks and ACL validation.
+//! The authentication schemes: matching of identities, and ACL validation.
 
-use crate::{Acl, ErrorCode, Id, Permissions, Settings, WriteOp, sizes};
+use crate::{Access, Acl, ErrorCode, Id, Permissions, Settings, WriteOp, sizes};
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::net::Ipv6Addr;
 
 impl Settings {
-    /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids`
-    /// (Java: `ZooKeeperServer.checkACL`).
+    /// Whether `acl` grants any of the `wanted` permissions to a client with the identities `ids`.
+    /// A request that makes many checks uses one [`Access`] instead.
     pub fn allows(&self, acl: &[Acl], wanted: Permissions, ids: &[Id]) -> bool {
-        if self.skip_acl || acl.is_empty() || ids.iter().any(Id::is_superuser) {
-            return true;
-        }
-        acl.iter().filter(|entry| entry.permissions.any_of(wanted)).any(|entry| {
-            is_anyone(&entry.id)
-                || (self.has_scheme(&entry.id.scheme)
-                    && ids.iter().any(|id| {
-                        id.scheme == entry.id.scheme
-                            && self.matches(&id.scheme, &id.id, &entry.id.id)
-                    }))
-        })
-    }
-
-    /// Like [`allows`](Settings::allows), but returns `NoAuth` on denial.
-    pub(crate) fn check_acl(
-        &self,
-        acl: &[Acl],
-        wanted: Permissions,
-        ids: &[Id],
-    ) -> Result<(), ErrorCode> {
-        if self.allows(acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
+        Access::new(ids).evaluate(self, acl, wanted)
     }
 
     /// Validates a requested ACL, removes duplicates, and expands `auth` to the authenticated
@@ -38,6 +18,8 @@ impl Settings {
         if acl.is_empty() {
             return Err(ErrorCode::InvalidAcl);
         }
+        // A multi must not scan the identities for each of its creates.
+        let ids = if acl.iter().any(|entry| entry.id.scheme == "auth") { ids } else { &[] };
         let is_first = first_occurrences(&acl);
         let authenticated: Vec<&Id> =
             ids.iter().filter(|id| self.is_authenticated_scheme(&id.scheme)).collect();
@@ -70,6 +52,15 @@ impl Settings {
             }
         }
         Ok(fixed)
+    }
+
+    /// An upper bound of the bytes by which the expansion of `auth` entries enlarges a write.
+    pub fn auth_expansion_bytes(&self, op: &WriteOp, ids: &[Id]) -> usize {
+        let entries = auth_entries(op);
+        if entries == 0 {
+            return 0;
+        }
+        entries.saturating_mul(ids.iter().map(sizes::acl_entry_size).sum()).min(self.txn_bytes_max)
     }
 
     /// Expands the `auth` entries of a write to the authenticated identities in `ids`, which the
@@ -123,7 +114,7 @@ impl Settings {
     }
 
     /// Whether this scheme has an authentication provider (Java: `ProviderRegistry`).
-    fn has_scheme(&self, scheme: &str) -> bool {
+    pub(crate) fn has_scheme(&self, scheme: &str) -> bool {
         scheme == "ip" || self.is_authenticated_scheme(scheme)
     }
 
@@ -138,7 +129,7 @@ impl Settings {
         }
     }
 
-    fn matches(&self, scheme: &str, id: &str, entry: &str) -> bool {
+    pub(crate) fn matches(&self, scheme: &str, id: &str, entry: &str) -> bool {
         match scheme {
             "ip" => ip_matches(id, entry),
             "sasl" => {
@@ -150,7 +141,17 @@ impl Settings {
     }
 }
 
-fn is_anyone(id: &Id) -> bool {
+fn auth_entries(op: &WriteOp) -> usize {
+    match op {
+        WriteOp::Create { acl, .. } | WriteOp::SetAcl { acl, .. } => {
+            acl.iter().filter(|entry| entry.id.scheme == "auth").count()
+        }
+        WriteOp::Multi(ops) => ops.iter().map(auth_entries).sum(),
+        _ => 0,
+    }
+}
+
+pub(crate) fn is_anyone(id: &Id) -> bool {
     id.scheme == "world" && id.id == "anyone"
 }
 

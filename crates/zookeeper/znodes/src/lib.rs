@@ -26,6 +26,7 @@
 
 extern crate alloc;
 
+mod access;
 mod acl;
 mod acls;
 mod apply;
@@ -68,6 +69,7 @@ mod txn;
 mod verify;
 mod watches;
 
+pub use access::{Access, SHORT_ACL_ENTRIES_MAX};
 pub use acl::{Acl, Id, Permissions};
 pub use epoch_floor::{CLOCK_EPOCH_MAX, epoch_floor};
 pub use error::ErrorCode;
@@ -77,6 +79,7 @@ pub use paths::PathSet;
 pub use query::{ClientInfo, MultiOpResult, OpResponse, Query, QueryOp, Response};
 pub use quota::{QuotaValues, limits_of, limits_target, stats_of};
 pub use quota_check::{QuotaLimit, QuotaResource, QuotaViolation, QuotaViolations};
+pub use read::ReadableNode;
 pub use reconfig::{EnsembleState, Reconfig};
 pub use replace::ConfigZnodeContent;
 pub use request::{ClientWriteRequest, CreateMode, WriteOp};
@@ -90,5 +93,6 @@ pub use tracker::SessionTracker;
 pub use tree::Tree;
 pub use txn::{Change, Header, TreeDigest, Txn, TxnOpCode};
 pub use watches::{
-    AddMode, FiredWatch, SetWatches, WatchEventKind, WatchSummary, WatcherType, Watches,
+    AddMode, FiredWatch, Notification, SetWatches, Triggered, WatchEventKind, WatchSummary,
+    WatcherGroup, WatcherType, Watches,
 };

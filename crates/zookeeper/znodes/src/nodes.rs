@@ -11,6 +11,8 @@
 //! tree grows. Children form a linked list, newest first, so linking and unlinking take constant
 //! time. Each node caches its descendant count, which would otherwise take linear time to compute.
 
+mod totals;
+
 use crate::acls::AclKey;
 use crate::digest::StoredStat;
 use crate::slots::Slots;
@@ -22,6 +24,7 @@ use core::hash::BuildHasher;
 use core::sync::atomic::{AtomicBool, Ordering};
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use totals::Totals;
 
 /// The index of a node. It is stable for as long as the node exists.
 pub(crate) type NodeSlot = u32;
@@ -101,6 +104,7 @@ pub(crate) struct Nodes {
     len: usize,
     hasher: FixedState,
     free: Vec<NodeSlot>,
+    totals: Totals,
     /// Placeholder path for free slots.
     vacant: Arc<str>,
     /// Paths of nodes that changed after being shared. `None` until the first `take_outdated`.
@@ -135,6 +139,7 @@ impl Nodes {
             len: 0,
             hasher: FixedState::with_seed(seed),
             free: Vec::new(),
+            totals: Totals::default(),
             vacant: "".into(),
             outdated: RefCell::default(),
         };
@@ -210,6 +215,7 @@ impl Nodes {
             node.first_child = slot;
             node.children += 1;
             self.update_ancestors(parent, |descendants| *descendants += 1);
+            self.count_inserted(slot);
         }
         self.len += 1;
         self.index[shard(hash)]
@@ -225,6 +231,7 @@ impl Nodes {
         let parent = node.parent;
         let next = node.next;
         let previous = node.previous;
+        let data_length = node.data_length();
         node.data = None;
         let path = core::mem::replace(&mut node.path, vacant);
         if previous != NONE {
@@ -237,6 +244,7 @@ impl Nodes {
         }
         self.get_mut(parent).children -= 1;
         self.update_ancestors(parent, |descendants| *descendants -= 1);
+        self.count_removed(parent, &path, data_length);
         let hash = self.hash(&path);
         self.len -= 1;
         match self.index[shard(hash)].find_entry(spread(hash), |entry| entry.slot == slot) {

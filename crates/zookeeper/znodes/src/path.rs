@@ -16,6 +16,33 @@ pub(crate) fn parent(path: &str) -> Option<&str> {
     }
 }
 
+/// Iterates over the members of an ordered set that are `path` or its ancestors, longest first.
+/// `floor` returns the greatest member that is not greater than its argument.
+///
+/// Looking up each ancestor would take time quadratic in the length of a deep path.
+pub(crate) fn ancestors_in<'a>(
+    path: &str,
+    floor: impl Fn(&str) -> Option<&'a str>,
+) -> impl Iterator<Item = &'a str> {
+    let mut next = Some(path);
+    core::iter::from_fn(move || {
+        loop {
+            let candidate = next?;
+            let member = floor(candidate)?;
+            if member == candidate {
+                next = parent(candidate);
+                return Some(member);
+            }
+
+            // An ancestor that is longer than the common prefix would sort after `member`.
+            let common = member.bytes().zip(candidate.bytes()).take_while(|(a, b)| a == b).count();
+            let mut rest = candidate.bytes().take(common + 1);
+            let slash = rest.rposition(|byte| byte == b'/');
+            next = slash.map(|slash| &candidate[..slash.max(1)]).filter(|&next| next != candidate);
+        }
+    })
+}
+
 /// Returns the last path component.
 pub(crate) fn name(path: &str) -> &str {
     path.rfind('/').map_or(path, |slash| &path[slash + 1..])
@@ -71,5 +98,28 @@ mod tests {
         for bad in ["/\u{e000}", "/\u{f8ff}", "/\u{fff0}", "/\u{ffff}", "/\u{1f600}"] {
             assert!(!is_valid(bad), "{bad:?}");
         }
+    }
+
+    #[test]
+    fn ancestors_in_a_set_are_found_without_a_lookup_per_level() {
+        let names =
+            ["", "/", "/a", "/a!", "/a/", "/a/b", "/a/b/c", "/a/bb", "/a/é", "/a/è/c", "/b"];
+        for mask in 0..1 << names.len() {
+            let members = names.iter().enumerate().filter(|(bit, _)| mask >> bit & 1 == 1);
+            let set: alloc::collections::BTreeSet<&str> = members.map(|(_, name)| *name).collect();
+            let floor = |path: &str| set.iter().copied().rfind(|&member| member <= path);
+            for path in ["/", "/a", "/a/b/c/d", "/a/bb/c", "/a/é/c", "/a!/b", "/c"] {
+                let all = core::iter::successors(Some(path), |path| parent(path));
+                assert!(ancestors_in(path, floor).eq(all.filter(|path| set.contains(path))));
+            }
+        }
+
+        let lookups = core::cell::Cell::new(0);
+        let floor = |_: &str| {
+            lookups.update(|lookups| lookups + 1);
+            Some("/a")
+        };
+        assert!(ancestors_in(&"/a".repeat(1_000), floor).take(1).eq(["/a"]));
+        assert_eq!(lookups.get(), 2);
     }
 }

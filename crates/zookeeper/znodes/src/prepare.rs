@@ -13,8 +13,8 @@ use crate::quota;
 use crate::reconfig::is_own_reconfig;
 use crate::sizes::{MULTI_OP_OVERHEAD_BYTES, TXN_OVERHEAD_BYTES};
 use crate::{
-    Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions, Reconfig,
-    Tree, TreeDigest, Txn, TxnOpCode, WriteOp,
+    Access, Acl, Change, ClientWriteRequest, CreateMode, ErrorCode, Header, Id, Permissions,
+    Reconfig, Tree, TreeDigest, Txn, TxnOpCode, WriteOp,
 };
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -23,9 +23,10 @@ use bytes::Bytes;
 use consensus::{NodeId, Position};
 
 /// The sender of a request, and the position and time that its transaction will have.
-struct RequestContext {
+struct RequestContext<'a> {
     session: i64,
-    ids: Vec<Id>,
+    ids: &'a [Id],
+    access: Access<'a>,
     from: NodeId,
     position: Position,
     zxid: i64,
@@ -44,7 +45,8 @@ impl Tree {
         let ClientWriteRequest { session, cxid, ids, op } = request;
         let ctx = RequestContext {
             session,
-            ids,
+            ids: &ids,
+            access: Access::new(&ids),
             from,
             position,
             zxid: position.zxid() as i64,
@@ -73,7 +75,7 @@ impl Tree {
         }
     }
 
-    fn prepare_op(&mut self, ctx: &RequestContext, op: WriteOp) -> PreparedTxn {
+    fn prepare_op(&mut self, ctx: &RequestContext<'_>, op: WriteOp) -> PreparedTxn {
         match op {
             WriteOp::CreateSession { timeout } => self.prepare_create_session(ctx, timeout),
             WriteOp::CloseSession => Ok(self.prepare_close_session(ctx)),
@@ -95,7 +97,7 @@ impl Tree {
 
     /// Prepares an atomic multi. As in Java, the transaction keeps the operations before a failed
     /// one, although none will be applied.
-    fn prepare_multi(&mut self, ctx: &RequestContext, ops: Vec<WriteOp>) -> PreparedTxn {
+    fn prepare_multi(&mut self, ctx: &RequestContext<'_>, ops: Vec<WriteOp>) -> PreparedTxn {
         if !ops.iter().all(is_allowed_in_multi) {
             return Err(ErrorCode::MarshallingError);
         }
@@ -130,7 +132,7 @@ impl Tree {
         Ok((TxnOpCode::MULTI, Change::Multi(changes)))
     }
 
-    fn prepare_create_session(&mut self, ctx: &RequestContext, timeout: i32) -> PreparedTxn {
+    fn prepare_create_session(&mut self, ctx: &RequestContext<'_>, timeout: i32) -> PreparedTxn {
         let now = self.now;
         let tracker = &mut self.leader_state().tracker;
         tracker.track(now, ctx.session, timeout);
@@ -139,7 +141,7 @@ impl Tree {
     }
 
     /// Does not check session ownership, because the request may come from expiry.
-    fn prepare_close_session(&mut self, ctx: &RequestContext) -> (TxnOpCode, Change) {
+    fn prepare_close_session(&mut self, ctx: &RequestContext<'_>) -> (TxnOpCode, Change) {
         let mut paths = self.ephemerals.get(&ctx.session).cloned().unwrap_or_default().into_set();
         // Pending changes override the tree, even if they give a node to another session.
         paths.retain(|path| self.pending.get(path).is_none());
@@ -169,7 +171,7 @@ impl Tree {
 
     fn prepare_create(
         &mut self,
-        ctx: &RequestContext,
+        ctx: &RequestContext<'_>,
         path: String,
         data: Option<Bytes>,
         acl: Vec<Acl>,
@@ -211,9 +213,9 @@ impl Tree {
         if path.contains('\0') || !path.contains('/') {
             return Err(ErrorCode::BadArguments);
         }
-        let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
+        let acl = self.settings.fixup_acl(acl, ctx.ids)?;
         let mut parent = self.pending_parent(&path).ok_or(ErrorCode::NoNode)?;
-        self.settings.check_acl(&parent.acl, Permissions::CREATE, &ctx.ids)?;
+        ctx.access.check(&self.settings, &parent.acl, Permissions::CREATE)?;
 
         // The sequence number counts all children ever created, including deleted ones.
         let path = if sequential { format!("{path}{:010}", parent.stat.cversion) } else { path };
@@ -261,10 +263,15 @@ impl Tree {
         Ok((kind, change))
     }
 
-    fn prepare_delete(&mut self, ctx: &RequestContext, path: String, version: i32) -> PreparedTxn {
+    fn prepare_delete(
+        &mut self,
+        ctx: &RequestContext<'_>,
+        path: String,
+        version: i32,
+    ) -> PreparedTxn {
         self.check_session(ctx)?;
         let parent = self.parent_to_delete_from(&path)?;
-        self.settings.check_acl(&parent.acl, Permissions::DELETE, &ctx.ids)?;
+        ctx.access.check(&self.settings, &parent.acl, Permissions::DELETE)?;
         let node = self.pending_node(&path)?;
         check_version(node.stat.version, version)?;
         if node.children > 0 {
@@ -276,7 +283,7 @@ impl Tree {
 
     /// Prepares a leader-initiated delete. There is no ACL check, but the node must still be empty
     /// and expired.
-    fn prepare_delete_container(&mut self, ctx: &RequestContext, path: String) -> PreparedTxn {
+    fn prepare_delete_container(&mut self, ctx: &RequestContext<'_>, path: String) -> PreparedTxn {
         let parent = self.parent_to_delete_from(&path)?;
         let node = self.pending_node(&path)?;
         if node.children > 0 {
@@ -293,7 +300,7 @@ impl Tree {
 
     fn prepare_set_data(
         &mut self,
-        ctx: &RequestContext,
+        ctx: &RequestContext<'_>,
         path: String,
         data: Option<Bytes>,
         version: i32,
@@ -301,7 +308,7 @@ impl Tree {
         self.check_session(ctx)?;
         check_path(&path)?;
         let mut node = self.pending_node(&path)?;
-        self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
+        ctx.access.check(&self.settings, &node.acl, Permissions::WRITE)?;
         quota::check_node(&path, data.as_deref())?;
         let bytes: &[u8] = data.as_deref().unwrap_or(&[]);
         self.check_quota(&path, 0, bytes.len() as i64 - node.data_length as i64)?;
@@ -320,16 +327,16 @@ impl Tree {
 
     fn prepare_set_acl(
         &mut self,
-        ctx: &RequestContext,
+        ctx: &RequestContext<'_>,
         path: String,
         acl: Vec<Acl>,
         version: i32,
     ) -> PreparedTxn {
         self.check_session(ctx)?;
         check_path(&path)?;
-        let acl = self.settings.fixup_acl(acl, &ctx.ids)?;
+        let acl = self.settings.fixup_acl(acl, ctx.ids)?;
         let mut node = self.pending_node(&path)?;
-        self.settings.check_acl(&node.acl, Permissions::ADMIN, &ctx.ids)?;
+        ctx.access.check(&self.settings, &node.acl, Permissions::ADMIN)?;
 
         let before = node.stat;
         let version = check_version(before.aversion, version)?;
@@ -343,11 +350,11 @@ impl Tree {
     }
 
     /// Prepares a reconfig as a setData on `/zookeeper/config`. The node's version stays -1.
-    fn prepare_reconfig(&mut self, ctx: &RequestContext, reconfig: &Reconfig) -> PreparedTxn {
+    fn prepare_reconfig(&mut self, ctx: &RequestContext<'_>, reconfig: &Reconfig) -> PreparedTxn {
         if self.ensemble.is_none() {
             return Err(ErrorCode::ReconfigDisabled);
         }
-        if !is_own_reconfig(ctx.session, &ctx.ids) {
+        if !is_own_reconfig(ctx.session, ctx.ids) {
             self.check_session(ctx)?;
         }
 
@@ -361,7 +368,7 @@ impl Tree {
 
         let config = (servers.change)(servers, reconfig, ctx.position)?;
         let mut node = self.pending_node(CONFIG)?;
-        self.settings.check_acl(&node.acl, Permissions::WRITE, &ctx.ids)?;
+        ctx.access.check(&self.settings, &node.acl, Permissions::WRITE)?;
 
         let before = node.stat;
         let content = digest::content(CONFIG, config.as_bytes(), self.charset);
@@ -376,16 +383,21 @@ impl Tree {
         Ok((TxnOpCode::RECONFIG, change))
     }
 
-    fn prepare_check(&mut self, ctx: &RequestContext, path: String, version: i32) -> PreparedTxn {
+    fn prepare_check(
+        &mut self,
+        ctx: &RequestContext<'_>,
+        path: String,
+        version: i32,
+    ) -> PreparedTxn {
         self.check_session(ctx)?;
         check_path(&path)?;
         let node = self.pending_node(&path)?;
-        self.settings.check_acl(&node.acl, Permissions::READ, &ctx.ids)?;
+        ctx.access.check(&self.settings, &node.acl, Permissions::READ)?;
         let version = check_version(node.stat.version, version)?;
         Ok((TxnOpCode::CHECK, Change::Check { path, version }))
     }
 
-    fn check_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
+    fn check_session(&mut self, ctx: &RequestContext<'_>) -> Result<(), ErrorCode> {
         if self.may_be_local(ctx.session, ctx.from) {
             Ok(())
         } else {
@@ -393,7 +405,7 @@ impl Tree {
         }
     }
 
-    fn check_global_session(&mut self, ctx: &RequestContext) -> Result<(), ErrorCode> {
+    fn check_global_session(&mut self, ctx: &RequestContext<'_>) -> Result<(), ErrorCode> {
         self.leader_state().tracker.check(ctx.session, ctx.from)
     }
 
@@ -453,7 +465,12 @@ impl Tree {
         self.pending_node(&path[..slash]).ok()
     }
 
-    fn stage_delete(&mut self, ctx: &RequestContext, node: PendingNode, mut parent: PendingNode) {
+    fn stage_delete(
+        &mut self,
+        ctx: &RequestContext<'_>,
+        node: PendingNode,
+        mut parent: PendingNode,
+    ) {
         let before = parent.stat;
         parent.children -= 1;
         parent.stat.pzxid = ctx.zxid;
@@ -461,14 +478,14 @@ impl Tree {
         self.stage_removal(ctx, node);
     }
 
-    fn stage_removal(&mut self, ctx: &RequestContext, node: PendingNode) {
+    fn stage_removal(&mut self, ctx: &RequestContext<'_>, node: PendingNode) {
         let digest = self.pending_digest();
         self.pending.stage(ctx.position, node.path, Some(&node.stat), None, digest);
     }
 
     fn stage_parent(
         &mut self,
-        ctx: &RequestContext,
+        ctx: &RequestContext<'_>,
         changed: Option<(&str, StoredStat, PendingNode)>,
     ) {
         if let Some((_, before, after)) = changed {
@@ -476,7 +493,7 @@ impl Tree {
         }
     }
 
-    fn stage(&mut self, ctx: &RequestContext, before: Option<StoredStat>, after: PendingNode) {
+    fn stage(&mut self, ctx: &RequestContext<'_>, before: Option<StoredStat>, after: PendingNode) {
         let digest = self.pending_digest();
         self.pending.stage(ctx.position, after.path.clone(), before.as_ref(), Some(after), digest);
     }

@@ -10,9 +10,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt;
+use core::ops::Bound;
 
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";
+/// Maximum size of a quota node's data, which every write under the quota parses. All four values
+/// together take at most 125 bytes.
+const VALUES_BYTES_MAX: usize = 256;
 
 /// The paths that have a quota (Java: `PathTrie`).
 #[derive(Default)]
@@ -31,17 +35,12 @@ impl PathsWithQuota {
 
     /// Returns the longest prefix of `path` that has a quota. The root never has one.
     pub(crate) fn longest_prefix(&self, path: &str) -> Option<&str> {
-        if self.prefixes.is_empty() {
-            return None;
-        }
-        let mut current = Some(path);
-        while let Some(path) = current {
-            if let Some(prefix) = self.prefixes.get(path) {
-                return Some(prefix);
-            }
-            current = path::parent(path);
-        }
-        None
+        let floor = |path: &str| {
+            let mut before =
+                self.prefixes.range::<str, _>((Bound::Unbounded, Bound::Included(path)));
+            before.next_back().map(String::as_str)
+        };
+        path::ancestors_in(path, floor).next()
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
@@ -66,7 +65,7 @@ fn target<'a>(path: &'a str, name: &str) -> Option<&'a str> {
 
 /// Rejects a quota node for the root, or with malformed data. Either stops a Java server before
 /// 3.9.7 when it applies the write, and at every restart (Java:
-/// `PrepRequestProcessor.validateQuotaData`).
+/// `PrepRequestProcessor.validateQuotaData`). Also rejects data above [`VALUES_BYTES_MAX`].
 pub(crate) fn check_node(path: &str, data: Option<&[u8]>) -> Result<(), ErrorCode> {
     let Some((target, name)) = path.strip_prefix(QUOTA).and_then(|rest| rest.rsplit_once('/'))
     else {
@@ -76,7 +75,9 @@ pub(crate) fn check_node(path: &str, data: Option<&[u8]>) -> Result<(), ErrorCod
     if !is_below_quota || !matches!(name, LIMITS | STATS) {
         return Ok(());
     }
-    if !target.is_empty() && data.is_some_and(is_well_formed) {
+    if !target.is_empty()
+        && data.is_some_and(|data| data.len() <= VALUES_BYTES_MAX && is_well_formed(data))
+    {
         Ok(())
     } else {
         Err(ErrorCode::BadArguments)
@@ -119,8 +120,13 @@ impl QuotaValues {
         QuotaValues { values: [("count".to_string(), count), ("bytes".to_string(), bytes)].into() }
     }
 
-    /// Parses leniently, treating invalid values as unset. Older servers have accepted them.
+    /// Parses leniently, treating invalid values as unset. Older servers have accepted them. Values
+    /// that end after the first 256 bytes are unset too.
     pub fn parse(text: &[u8]) -> QuotaValues {
+        let is_separator = |byte: &u8| matches!(byte, b',' | b';');
+        let text = text
+            .get(..=VALUES_BYTES_MAX)
+            .map_or(text, |head| &head[..head.iter().rposition(is_separator).unwrap_or(0)]);
         let text = String::from_utf8_lossy(text);
         let pairs = text.split([',', ';']).filter_map(|pair| {
             let mut parts = pair.split('=');

@@ -1,10 +1,10 @@
 //! Reads (Java: `FinalRequestProcessor`).
 
-use crate::nodes::{Node, NodeSlot};
+use crate::nodes::NodeSlot;
 use crate::path::name;
 use crate::{
-    Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp,
-    Response, Stat, Tree,
+    Access, Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp,
+    Response, Stat, Tree, sizes,
 };
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -13,6 +13,35 @@ use core::ops::Bound;
 /// Opcodes in multiRead results.
 const GET_DATA: i32 = 4;
 const GET_CHILDREN: i32 = 8;
+
+/// A node that a client may read.
+#[derive(Clone, Copy)]
+pub struct ReadableNode<'a> {
+    tree: &'a Tree,
+    slot: NodeSlot,
+}
+
+impl<'a> ReadableNode<'a> {
+    /// The node's metadata.
+    pub fn stat(self) -> Stat {
+        self.tree.stat_of(self.slot)
+    }
+
+    /// The node's data.
+    pub fn data(self) -> Option<&'a [u8]> {
+        self.tree.nodes.get(self.slot).data.as_deref()
+    }
+
+    /// The names of the node's children.
+    pub fn children(self) -> impl Iterator<Item = &'a str> {
+        self.tree.nodes.children(self.slot).map(|child| name(&child.path))
+    }
+
+    /// Total length of those names, in constant time.
+    pub fn child_name_bytes(self) -> usize {
+        self.tree.nodes.child_name_bytes(self.slot)
+    }
+}
 
 impl Tree {
     pub(crate) fn run_query(&self, query: &Query) -> Response {
@@ -60,10 +89,19 @@ impl Tree {
         Ok(OpResponse::Data { data: self.nodes.get(slot).data.clone(), stat: self.stat_of(slot) })
     }
 
+    /// The node at `path`, for a read that borrows from the tree.
+    pub fn readable_node(
+        &self,
+        path: &str,
+        access: &Access<'_>,
+    ) -> Result<ReadableNode<'_>, ErrorCode> {
+        let slot = self.permitted(path, Permissions::READ, access)?;
+        Ok(ReadableNode { tree: self, slot })
+    }
+
     /// Like [`Tree::get_data`], but borrows the data.
     pub fn data(&self, path: &str, ids: &[Id]) -> Result<(Option<&[u8]>, Stat), ErrorCode> {
-        let slot = self.readable(path, Permissions::READ, ids)?;
-        Ok((self.nodes.get(slot).data.as_deref(), self.stat_of(slot)))
+        self.readable_node(path, &Access::new(ids)).map(|node| (node.data(), node.stat()))
     }
 
     /// getChildren and getChildren2. Returns an iterator, since there may be many names, and the
@@ -73,8 +111,26 @@ impl Tree {
         path: &str,
         ids: &[Id],
     ) -> Result<(impl Iterator<Item = &'a str> + use<'a>, Stat), ErrorCode> {
-        let slot = self.readable(path, Permissions::READ, ids)?;
-        Ok((self.nodes.children(slot).map(|child: &Node| name(&child.path)), self.stat_of(slot)))
+        self.readable_node(path, &Access::new(ids)).map(|node| (node.children(), node.stat()))
+    }
+
+    /// Encoded size of the list of a node's children, or zero if the node does not exist.
+    pub fn children_bytes(&self, path: &str) -> usize {
+        self.nodes.find(path).map_or(0, |slot| {
+            4 * self.nodes.get(slot).children() as usize + self.nodes.child_name_bytes(slot)
+        })
+    }
+
+    /// Encoded size of a node's ACL, or zero if the node does not exist.
+    pub fn acl_bytes(&self, path: &str) -> usize {
+        let acl = self.nodes.find(path).map(|slot| self.acls.get(self.nodes.get(slot).acl));
+        acl.map_or(0, |acl| sizes::acl_size(acl))
+    }
+
+    /// Takes the [work](Access::checked_entries) of the permission checks that reads have made
+    /// since the last call.
+    pub fn take_checked_entries(&self) -> usize {
+        self.checked_entries.take()
     }
 
     fn get_children(&self, path: &str, ids: &[Id]) -> Response {
@@ -122,8 +178,19 @@ impl Tree {
     /// The node at `path`, if a client with the identities `ids` has any of the permissions
     /// `wanted` on it.
     fn readable(&self, path: &str, wanted: Permissions, ids: &[Id]) -> Result<NodeSlot, ErrorCode> {
+        self.permitted(path, wanted, &Access::new(ids))
+    }
+
+    fn permitted(
+        &self,
+        path: &str,
+        wanted: Permissions,
+        access: &Access<'_>,
+    ) -> Result<NodeSlot, ErrorCode> {
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
-        self.settings.check_acl(self.acls.get(self.nodes.get(slot).acl), wanted, ids)?;
-        Ok(slot)
+        let before = access.checked_entries();
+        let verdict = access.check(&self.settings, self.acls.get(self.nodes.get(slot).acl), wanted);
+        self.checked_entries.update(|entries| entries + (access.checked_entries() - before));
+        verdict.map(|()| slot)
     }
 }

@@ -51,7 +51,7 @@ fn data_size(data: Option<&Bytes>) -> usize {
     INT_BYTES + data.map_or(0, Bytes::len)
 }
 
-fn acl_size(acl: &[Acl]) -> usize {
+pub(crate) fn acl_size(acl: &[Acl]) -> usize {
     INT_BYTES + acl.iter().map(|entry| acl_entry_size(&entry.id)).sum::<usize>()
 }
 

@@ -2,7 +2,7 @@
 
 use crate::nodes::{Node, NodeSlot, ROOT};
 use crate::slots::Slots;
-use crate::{Acl, ErrorCode, Id, Permissions, Tree};
+use crate::{Access, Acl, ErrorCode, Id, Permissions, Tree};
 
 /// Maximum number of distinct ACLs that are checked for one request.
 const CHECKED_ACLS_MAX: usize = 1024;
@@ -50,10 +50,11 @@ impl Tree {
     /// Whether a client has all permissions on the root, and could read every node and its unmasked
     /// ACL one by one.
     pub fn may_read_all(&self, ids: &[Id]) -> bool {
+        let access = Access::new(ids);
         let is_satisfied = |acl: &[Acl]| {
             let has_owner = acl.iter().any(|entry| entry.id.scheme != "world");
-            self.settings.allows(acl, Permissions::READ, ids)
-                && (!has_owner || self.settings.allows(acl, Permissions::ADMIN, ids))
+            access.evaluate(&self.settings, acl, Permissions::READ)
+                && (!has_owner || access.evaluate(&self.settings, acl, Permissions::ADMIN))
         };
         self.bypasses_acls(ids) || self.is_administrator(ids) && self.acls.iter().all(is_satisfied)
     }
@@ -63,20 +64,26 @@ impl Tree {
     pub fn may_replace_all(&self, ids: &[Id]) -> bool {
         let mut replaced =
             self.nodes.subtree(ROOT).filter(|node| &*node.path != crate::path::CONFIG);
-        let is_satisfied =
-            |node: &Node| self.settings.allows(self.acls.get(node.acl), Permissions::ADMIN, ids);
+        let access = Access::new(ids);
+        let is_satisfied = |node: &Node| {
+            access.allows(&self.settings, self.acls.get(node.acl), Permissions::ADMIN)
+        };
         self.bypasses_acls(ids) || self.is_administrator(ids) && replaced.all(is_satisfied)
     }
 
     /// Whether a listing may show `path` to a client: it may read every existing node from the root
     /// down to `path`. A watched path need not exist or be valid.
-    pub fn may_list(&self, path: &str, ids: &[Id]) -> bool {
+    pub fn may_list(&self, path: &str, access: &Access<'_>) -> bool {
         let ancestors =
             path.match_indices('/').filter(|&(at, _)| at > 0).map(|(at, _)| &path[..at]);
         let below_root = ancestors.chain([path]).map_while(|node| self.nodes.find(node));
         let mut slots = core::iter::once(ROOT).chain(below_root);
         slots.all(|slot| {
-            self.settings.allows(self.acls.get(self.nodes.get(slot).acl), Permissions::READ, ids)
+            access.allows(
+                &self.settings,
+                self.acls.get(self.nodes.get(slot).acl),
+                Permissions::READ,
+            )
         })
     }
 
@@ -89,11 +96,12 @@ impl Tree {
         if self.bypasses_acls(ids) {
             return path.len();
         }
+        let access = Access::new(ids);
         let mut visible = checked;
         for at in (checked..path.len()).filter(|&at| path[at] == b'/') {
             match str::from_utf8(&path[..at])
                 .map_err(|_| ErrorCode::NoNode)
-                .and_then(|node| self.data(node, ids))
+                .and_then(|node| self.readable_node(node, &access))
             {
                 Ok(_) => visible = at + 1,
                 Err(ErrorCode::NoNode) if visible > "/".len() => return visible,

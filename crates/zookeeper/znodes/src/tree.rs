@@ -18,6 +18,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
 use consensus::{Instant, Position};
+use core::cell::Cell;
 use core::fmt;
 
 /// ZooKeeper's tree and sessions (Java: `DataTree`, `ZKDatabase`; on the leader also
@@ -31,6 +32,8 @@ pub struct Tree {
 
     pub(crate) nodes: Nodes,
     pub(crate) acls: Acls,
+    /// See [`Tree::take_checked_entries`].
+    pub(crate) checked_entries: Cell<usize>,
     /// The placeholder for the ACLs that a fuzzy snapshot lacked, while replay may still supply
     /// them.
     pub(crate) pending_acl: Option<AclKey>,
@@ -112,6 +115,7 @@ impl Tree {
             wall: 0,
             nodes: Nodes::new(seed, root),
             acls: Acls::new(),
+            checked_entries: Cell::new(0),
             pending_acl: None,
             sessions: BTreeMap::new(),
             restored_sessions: RestoredSessions::default(),

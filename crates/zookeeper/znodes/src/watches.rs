@@ -7,8 +7,10 @@
 
 mod fire;
 mod table;
+mod triggered;
 
 pub use fire::{FiredWatch, SetWatches, WatchEventKind};
+pub use triggered::{Notification, Triggered, WatcherGroup};
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

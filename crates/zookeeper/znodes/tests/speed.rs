@@ -132,7 +132,7 @@ fn benchmark_large_tree() {
     watches.add("/", 1, AddMode::PersistentRecursive);
     let start = Instant::now();
     for event in &leader.events {
-        black_box(watches.fire(event, |_, _, _| true));
+        watches.fire(1, std::slice::from_ref(event), black_box(&mut znodes::Triggered::default()));
     }
     report_per_op("closeSession, per event (one watcher)", EPHEMERALS, start.elapsed());
 

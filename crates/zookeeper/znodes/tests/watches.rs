@@ -29,14 +29,21 @@ impl Harness {
         self.leader.execute_as(crate::support::SESSION, &ids, op).unwrap();
         let events = core::mem::take(&mut self.leader.events);
         let settings = self.leader.tree.settings();
+        let mut triggered = znodes::Triggered::default();
+        self.watches.fire(1, &events, &mut triggered);
         let mut notifications = Vec::new();
-        for event in &events {
-            let fired = self
-                .watches
-                .fire(event, |_, _, acl| settings.allows(acl, Permissions::READ, &self.ids));
-            notifications.extend(
-                fired.into_iter().map(|fired| (fired.watcher, fired.event, fired.path.to_string())),
-            );
+        for (index, fired) in triggered.notifications.iter().enumerate() {
+            if settings.allows(&fired.acl, Permissions::READ, &self.ids) {
+                let groups =
+                    triggered.groups.iter().filter(|group| group.notifications.contains(&index));
+                let watchers: std::collections::BTreeSet<u32> =
+                    groups.flat_map(|group| group.watchers.clone()).collect();
+                notifications.extend(
+                    watchers
+                        .into_iter()
+                        .map(|watcher| notification(watcher, fired.event, &fired.path)),
+                );
+            }
         }
         notifications
     }
@@ -95,8 +102,8 @@ fn data_and_child_watch_yield_one_delete_event() {
     harness.watches.watch_children("/a", 1);
     harness.watches.watch_children("/", 2);
     let expected = [
-        notification(2, WatchEventKind::Deleted, "/a"),
         notification(1, WatchEventKind::Deleted, "/a"),
+        notification(2, WatchEventKind::Deleted, "/a"),
         notification(2, WatchEventKind::ChildrenChanged, "/"),
     ];
     assert_eq!(harness.execute(delete("/a", -1)), expected);
@@ -203,7 +210,9 @@ fn session_close_fires_only_node_events() {
         harness.execute(WriteOp::CloseSession),
         [notification(1, WatchEventKind::Deleted, "/e")]
     );
-    assert_eq!(harness.watches.fire(&Event::SessionClosed(5), |_, _, _| true), []);
+    let mut triggered = znodes::Triggered::default();
+    harness.watches.fire(1, &[Event::SessionClosed(5)], &mut triggered);
+    assert!(triggered.notifications.is_empty());
 }
 
 #[test]

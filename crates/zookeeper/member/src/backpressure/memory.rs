@@ -44,6 +44,11 @@ impl SharedMemory {
         }
     }
 
+    /// Total above which a connection is closed for what cannot wait.
+    fn hard_limit(&self) -> usize {
+        self.limit + self.limit / 4 * 3
+    }
+
     /// Total above which decoded writes are dropped, little is read ahead, and no write overtakes a
     /// read. Clients are served without these.
     pub(crate) fn optional_bytes_max(&self) -> usize {
@@ -84,12 +89,9 @@ impl Connections {
         // their largest holder reaches first.
         let total = self.table.buffered_bytes();
         let limit = self.memory.limit;
-        let bytes = if total > limit {
-            connection.event_bytes.min(connection.output.len()) + connection.id_bytes()
-        } else {
-            0
-        };
-        if bytes > SMALL_BUFFER_BYTES && total + bytes > limit + limit / 4 * 3 {
+        let bytes =
+            if total > limit { connection.unread_event_bytes() + connection.id_bytes() } else { 0 };
+        if bytes > SMALL_BUFFER_BYTES && total + bytes > self.memory.hard_limit() {
             self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
             return self.on_connection_lost(id);
         }
@@ -114,8 +116,12 @@ impl Connections {
             return true;
         };
         let call = decode_request(frame, self.settings.frame_bytes_max).ok();
-        call.and_then(|call| reply_bytes(connection, tree, &call.request))
-            .is_none_or(|wanted| self.admit(id, wanted))
+        let wanted = call.and_then(|call| match &call.request {
+            // The decoded paths are kept for several steps.
+            RequestBody::SetWatches(renewal) => Some(renewal.bytes()),
+            request => reply_bytes(connection, tree, request),
+        });
+        wanted.is_none_or(|wanted| self.admit(id, wanted))
     }
 
     /// Like [`Self::admit_reply`], for the head of the connection's queue.
@@ -127,6 +133,26 @@ impl Connections {
             return true;
         };
         reply_bytes(connection, tree, &request.request).is_none_or(|wanted| self.admit(id, wanted))
+    }
+
+    /// Closes a connection whose next reply cannot wait, and has no memory. Other sessions can
+    /// enlarge the nodes after an [overtaking](crate::overtake) write has made its reservation.
+    pub(crate) fn close_if_reply_overflows(&mut self, tree: &Tree, id: ConnectionId) {
+        let Some(connection) = self.table.get(id) else { return };
+        let Some(WaitingRequest::Local { request, .. }) = connection.queue.front() else { return };
+        let Some(wanted @ SMALL_BUFFER_BYTES..) = reply_bytes(connection, tree, &request.request)
+        else {
+            return;
+        };
+
+        // The buffer may have to double, and has grown since it was last counted.
+        let bytes = connection.unsent_bytes() + wanted;
+        if self.table.buffered_bytes() + connection.unsent_bytes() + bytes
+            > self.memory.hard_limit()
+        {
+            self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
+            self.on_connection_lost(id);
+        }
     }
 
     /// Whether some replies would have to wait. Otherwise their size is not estimated.
@@ -171,7 +197,7 @@ impl Connections {
         let input_bytes = self.table.input_bytes();
         let SharedMemory { limit, waiters, exempt } = &mut self.memory;
         exempt.take_if(|&mut (id, frames)| {
-            self.table.get(id).is_none_or(|it| it.frame_count() != frames && it.output.is_empty())
+            self.table.get(id).is_none_or(|it| it.frame_count() != frames && it.unsent_bytes() == 0)
         });
 
         waiters.retain(|&(id, wanted)| {
@@ -185,7 +211,7 @@ impl Connections {
                 // be slow.
                 let is_uploading = connection.input.len() > 2 * SMALL_BUFFER_BYTES
                     && missing_bytes(&connection.input) > 0;
-                if exempt.is_some() || !connection.output.is_empty() || is_uploading {
+                if exempt.is_some() || connection.unsent_bytes() > 0 || is_uploading {
                     return true;
                 }
                 *exempt = Some((id, connection.frame_count()));
@@ -204,7 +230,7 @@ impl Connections {
     /// sessions.
     pub(crate) fn close_frozen_readers(&mut self, now: Instant) {
         let is_idle_waiter = |&(id, _): &(ConnectionId, usize)| {
-            self.table.get(id).is_some_and(|it| it.output.is_empty())
+            self.table.get(id).is_some_and(|it| it.unsent_bytes() == 0)
         };
         if self.is_holding() || !self.memory.waiters.iter().any(is_idle_waiter) {
             return;
@@ -215,7 +241,7 @@ impl Connections {
                 .table
                 .get(id)
                 .filter(|it| it.stage == ConnectionStage::Open && it.is_socket_full)
-                && let bytes @ SMALL_BUFFER_BYTES.. = connection.output.len()
+                && let bytes @ SMALL_BUFFER_BYTES.. = connection.unsent_bytes()
                 && now.since(connection.drained_at)
                     > Duration::from_millis(connection.timeout.max(0) as u64)
             {
@@ -235,7 +261,8 @@ impl Connection {
             if self.output.is_empty() { 0 } else { self.output.len().max(self.output_len_max) };
         let in_transit =
             usize::from(input >= BUFFER_BYTES) + 2 * usize::from(output >= BUFFER_BYTES);
-        input + output + in_transit * BUFFER_BYTES + self.queue_bytes + self.id_bytes()
+        let queued = self.queue_bytes + self.backlog.held_bytes();
+        input + output + in_transit * BUFFER_BYTES + queued + self.id_bytes()
     }
 
     /// The rule for this connection. The limit is raised for a request that could not otherwise be

@@ -79,6 +79,12 @@ impl Mailbox {
         result
     }
 
+    /// See [`ConnectionRelay::await_drain`].
+    pub(super) fn await_drain(&self) -> bool {
+        let mut state = self.lock();
+        !state.has_output_ended && state.relay.await_drain()
+    }
+
     pub(super) fn poll_writable(&self, context: &Context<'_>) -> Poll<()> {
         let mut state = self.lock();
         if state.relay.has_output_capacity() || state.has_output_ended {

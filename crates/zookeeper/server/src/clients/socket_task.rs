@@ -74,7 +74,18 @@ impl SocketWriter {
         if self.is_full.get() && !output.is_empty() && self.mailbox.is_none() {
             return SendResult::Partial;
         }
-        let result = writer.send(output, permit);
+        self.on_sent(writer.send(output, permit))
+    }
+
+    /// Implements [`zookeeper_member::Sockets::send_chunk`].
+    pub(super) fn send_chunk(&self, output: &mut BytesMut) -> SendResult {
+        if !self.is_shut_down() && self.mailbox.as_deref().is_some_and(Mailbox::await_drain) {
+            return self.on_sent(SendResult::Partial);
+        }
+        self.send(output, None)
+    }
+
+    fn on_sent(&self, result: SendResult) -> SendResult {
         if result == SendResult::Partial && !self.is_full.replace(true) {
             self.notify();
         }

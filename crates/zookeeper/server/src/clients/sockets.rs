@@ -60,6 +60,10 @@ impl Sockets for ClientSockets {
         self.get(id).map_or(SendResult::Broken, |writer| writer.send(output, permit))
     }
 
+    fn send_chunk(&mut self, id: ConnectionId, output: &mut BytesMut) -> SendResult {
+        self.get(id).map_or(SendResult::Broken, |writer| writer.send_chunk(output))
+    }
+
     fn update(&mut self, update: PublishedUpdate) {
         if let Some(published) = &self.published {
             published.write().unwrap_or_else(PoisonError::into_inner).apply(update);

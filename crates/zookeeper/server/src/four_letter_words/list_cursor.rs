@@ -9,11 +9,11 @@ use crate::clients::Clients;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
-use znodes::{Id, Tree};
+use znodes::{Access, Id, Tree};
 use zookeeper_member::ConnectionId;
 
 /// Target page size. A page may exceed it slightly.
-const PAGE_BYTES: usize = 64 << 10;
+pub(super) const PAGE_BYTES: usize = 64 << 10;
 
 /// A list for a caller with the identities `ids`.
 pub(crate) struct PathList {
@@ -55,7 +55,7 @@ impl PathList {
     pub(crate) fn write_page(&mut self, clients: &Clients, sink: &mut dyn ListSink) -> bool {
         let connections = clients.connections();
         let tree = clients.core().tree();
-        let mut page = Page { sink, tree: &tree, ids: &self.ids, hidden_bytes: 0 };
+        let mut page = Page { sink, tree: &tree, access: Access::new(&self.ids), hidden_bytes: 0 };
 
         match &mut self.cursor {
             PathListCursor::Watchers(cursor) => page.paths(
@@ -92,7 +92,7 @@ impl PathList {
 struct Page<'a> {
     sink: &'a mut dyn ListSink,
     tree: &'a Tree,
-    ids: &'a [Id],
+    access: Access<'a>,
     /// Total length of the omitted paths. They count toward the page's size, which bounds its work.
     hidden_bytes: usize,
 }
@@ -130,7 +130,7 @@ impl Page<'_> {
 
     /// Returns whether the caller may see `path`, and otherwise counts it as hidden.
     fn admit(&mut self, path: &str) -> bool {
-        let is_visible = self.tree.may_list(path, self.ids);
+        let is_visible = self.tree.may_list(path, &self.access);
         if !is_visible {
             self.hidden_bytes += path.len();
         }

@@ -1,7 +1,7 @@
 //! The listing commands: `cons`, `dump`, `hash`, `wchs`, `wchc` and `wchp`.
 
 use super::date::date;
-use super::list_cursor::{ListSink, PathList, PathListCursor, SessionOrPath};
+use super::list_cursor::{ListSink, PAGE_BYTES, PathList, PathListCursor, SessionOrPath};
 use crate::clients::{Clients, PagedResponse};
 use crate::replica_state::Mode;
 use consensus::Instant;
@@ -10,16 +10,41 @@ use std::collections::BTreeMap;
 use znodes::Id;
 use zookeeper_member::ConnectionSummary;
 
-pub(super) fn cons(clients: &Clients) -> String {
-    let mut text = String::new();
-    connections(clients, false, &mut text);
-    text + "\n"
+pub(super) fn cons(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
+    first_page(
+        ConnectionLines { next_slot: 0, brief: false, footer: "\n".to_owned() },
+        clients,
+        String::new(),
+    )
 }
 
-/// A line for each connection (Java: `ServerCnxn.dumpConnectionInfo`).
-pub(super) fn connections(clients: &Clients, brief: bool, text: &mut String) {
-    for connection in clients.connections().describe() {
-        *text += &line(&connection, brief);
+/// A brief line for each connection, between two texts.
+pub(super) fn brief_connections(
+    clients: &Clients,
+    header: String,
+    footer: String,
+) -> (String, Option<Box<dyn PagedResponse>>) {
+    first_page(ConnectionLines { next_slot: 0, brief: true, footer }, clients, header)
+}
+
+/// The remaining lines of a list of connections (Java: `ServerCnxn.dumpConnectionInfo`).
+struct ConnectionLines {
+    next_slot: usize,
+    brief: bool,
+    footer: String,
+}
+
+impl PagedResponse for ConnectionLines {
+    fn next(&mut self, clients: &Clients) -> (String, bool) {
+        let mut page = String::new();
+        for connection in clients.connections().describe_from(self.next_slot) {
+            if page.len() >= PAGE_BYTES {
+                self.next_slot = connection.slot;
+                return (page, true);
+            }
+            page += &line(&connection, self.brief);
+        }
+        (page + &self.footer, false)
     }
 }
 
@@ -80,8 +105,11 @@ pub(super) fn dump(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn P
         tree.ephemerals().len()
     );
     let list = PathList { cursor: PathListCursor::Ephemerals(None), ids };
-    RemainingOutput { list, heading_suffix: ":", footer: connection_expiries }
-        .first_page(clients, text)
+    first_page(
+        RemainingOutput { list, heading_suffix: ":", footer: connection_expiries },
+        clients,
+        text,
+    )
 }
 
 /// Appends the sessions, grouped by expiry time.
@@ -149,8 +177,8 @@ pub(super) fn wchp(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn P
 }
 
 fn watches(clients: &Clients, list: PathList) -> (String, Option<Box<dyn PagedResponse>>) {
-    RemainingOutput { list, heading_suffix: "", footer: |_| "\n".to_owned() }
-        .first_page(clients, String::new())
+    let pages = RemainingOutput { list, heading_suffix: "", footer: |_| "\n".to_owned() };
+    first_page(pages, clients, String::new())
 }
 
 /// The remaining pages of a response.
@@ -160,17 +188,15 @@ struct RemainingOutput {
     footer: fn(&Clients) -> String,
 }
 
-impl RemainingOutput {
-    /// Joins `header` and the first page. Java sends up to 8 KiB in one write, and kazoo's
-    /// `command` reads only once.
-    fn first_page(
-        mut self,
-        clients: &Clients,
-        header: String,
-    ) -> (String, Option<Box<dyn PagedResponse>>) {
-        let (page, has_more) = self.next(clients);
-        (header + &page, if has_more { Some(Box::new(self)) } else { None })
-    }
+/// Joins `header` and the first page. Java sends up to 8 KiB in one write, and kazoo's `command`
+/// reads only once.
+fn first_page(
+    mut pages: impl PagedResponse + 'static,
+    clients: &Clients,
+    header: String,
+) -> (String, Option<Box<dyn PagedResponse>>) {
+    let (page, has_more) = pages.next(clients);
+    (header + &page, if has_more { Some(Box::new(pages)) } else { None })
 }
 
 impl PagedResponse for RemainingOutput {

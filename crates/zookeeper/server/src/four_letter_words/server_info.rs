@@ -173,7 +173,9 @@ pub(crate) fn with_metrics<T>(
     let quotas = QuotaGauges::sample(&clients.core().tree());
     clients.core().metrics().retain_quota_namespaces(&quotas);
     clients.update_connections(|connections| connections.prune_namespaces(&clients.core().tree()));
-    let names_namespaces = login.as_ref().is_ok_and(|ids| clients.core().tree().may_list("/", ids));
+    let names_namespaces = login
+        .as_ref()
+        .is_ok_and(|ids| clients.core().tree().may_list("/", &znodes::Access::new(ids)));
     let connections = clients.connections();
     let member_counters = clients.core().metrics();
     render(&MetricsInput {

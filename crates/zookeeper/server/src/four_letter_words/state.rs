@@ -2,32 +2,39 @@
 
 use super::server_info::with_metrics;
 use super::{VERSION, lists, peer_state, proposal_sizes, server_state};
-use crate::clients::Clients;
+use crate::clients::{Clients, PagedResponse};
 use crate::login::Login;
 use crate::replica_state::Mode;
-use std::fmt::Write;
 use zookeeper_member::PacketSizes;
 
-/// `srvr`, or `stat` if `with_clients` is set (Java: `StatCommand`, `ServerStats.toString`).
-pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
+/// `srvr` (Java: `StatCommand`).
+pub(super) fn srvr(clients: &Clients) -> String {
+    version(clients) + &statistics(clients)
+}
+
+/// `stat`, which also lists the connections.
+pub(super) fn stat(clients: &Clients) -> (String, Option<Box<dyn PagedResponse>>) {
+    let footer = format!("\n{}", statistics(clients));
+    lists::brief_connections(clients, version(clients) + "Clients:\n", footer)
+}
+
+fn version(clients: &Clients) -> String {
     let mut text = format!("Zookeeper version: {VERSION}\n");
     if clients.is_read_only() {
         text += "READ-ONLY mode; serving only read-only clients\n";
     }
-    if with_clients {
-        text += "Clients:\n";
-        lists::connections(clients, true, &mut text);
-        text += "\n";
-    }
+    text
+}
 
+/// Java: `ServerStats.toString`.
+fn statistics(clients: &Clients) -> String {
     let core = clients.core();
     let connections = clients.connections();
     let totals = connections.totals();
     let mode = core.mode();
     let latency = &totals.latency;
     let tree = core.tree();
-    write!(
-        text,
+    let mut text = format!(
         "Latency min/avg/max: {}/{:?}/{}\nReceived: {}\nSent: {}\nConnections: {}\nOutstanding: \
          {}\nZxid: 0x{:x}\nMode: {}\nNode count: {}\n",
         latency.min(),
@@ -40,8 +47,7 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
         core.last_reported().zxid(),
         server_state(clients),
         tree.node_count()
-    )
-    .expect("writing to a String cannot fail");
+    );
 
     if mode == Mode::Leader {
         let PacketSizes { last, min, max } = proposal_sizes(clients);

@@ -11,6 +11,8 @@ const SNAPPY_HEADER_BYTES: usize = 16;
 
 /// Maximum snappy block size. Java writes 32 KiB blocks.
 const BLOCK_MAX: usize = 64 << 20;
+/// Maximum compression ratio of snappy: its densest element yields 64 bytes from 3.
+const SNAPPY_RATIO_MAX: usize = 22;
 
 /// Yields the uncompressed bytes of a snapshot.
 pub(super) enum DecompressingReader {
@@ -103,6 +105,8 @@ impl<R: Read> SnappyDecoder<R> {
                     Err(invalid("empty snappy stream"))
                 };
             }
+
+            // Streams may be concatenated, so a header can take the place of any block.
             if length == SNAPPY_MAGIC[..4] {
                 header[..4].copy_from_slice(&length);
                 self.inner.read_exact(&mut header[4..])?;
@@ -112,6 +116,8 @@ impl<R: Read> SnappyDecoder<R> {
                 self.seen_header = true;
                 continue;
             }
+
+            // Both sizes come from the file, so each is checked before it causes an allocation.
             let length = u32::from_be_bytes(length) as usize;
             if !self.seen_header || length > BLOCK_MAX {
                 return Err(invalid("invalid snappy block"));
@@ -121,10 +127,11 @@ impl<R: Read> SnappyDecoder<R> {
             if read < length
                 || snap::raw::decompress_len(&compressed)
                     .map_err(|error| invalid(&error.to_string()))?
-                    > BLOCK_MAX
+                    > BLOCK_MAX.min(length * SNAPPY_RATIO_MAX)
             {
                 return Err(invalid("truncated or oversized snappy block"));
             }
+
             self.block = snap::raw::Decoder::new()
                 .decompress_vec(&compressed)
                 .map_err(|error| invalid(&error.to_string()))?;

@@ -5,7 +5,7 @@ use crate::jute::Writer;
 use crate::opcode;
 use crate::operation::MultiHeader;
 use bytes::BytesMut;
-use znodes::{MultiOpResult, OpResponse, Response, Stat, WatchEventKind};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, ReadableNode, Response, Stat, WatchEventKind};
 
 /// The connection state in events: SyncConnected (Java: `KeeperState`).
 const CONNECTED: i32 = 3;
@@ -54,6 +54,36 @@ pub fn encode_children<'a>(
         if op == opcode::GET_CHILDREN2 {
             writer.stat(stat);
         }
+    });
+}
+
+/// Encodes a multiRead reply from borrowed nodes. Each read has its opcode: getData or getChildren.
+pub fn encode_multi_read(
+    xid: i32,
+    zxid: i64,
+    reads: &[(i32, Result<ReadableNode<'_>, ErrorCode>)],
+    out: &mut BytesMut,
+) {
+    reply(xid, zxid, 0, out, |writer| {
+        for &(kind, result) in reads {
+            let node = match result {
+                Ok(node) => node,
+                Err(error) => {
+                    multi_failure(error.number(), writer);
+                    continue;
+                }
+            };
+
+            MultiHeader { kind, done: false, err: 0 }.write(writer);
+            if kind == opcode::GET_DATA {
+                writer.buffer(node.data());
+                writer.stat(&node.stat());
+            } else {
+                writer.int(node.stat().num_children);
+                node.children().for_each(|name| writer.string(name));
+            }
+        }
+        MultiHeader::END.write(writer);
     });
 }
 
@@ -142,11 +172,13 @@ fn multi(results: &[MultiOpResult], writer: &mut Writer) {
                 MultiHeader { kind, done: false, err: 0 }.write(writer);
                 record(kind, body, writer);
             }
-            MultiOpResult::Failed { code } => {
-                MultiHeader { kind: opcode::ERROR, done: false, err: *code }.write(writer);
-                writer.int(*code);
-            }
+            MultiOpResult::Failed { code } => multi_failure(*code, writer),
         }
     }
     MultiHeader::END.write(writer);
+}
+
+fn multi_failure(code: i32, writer: &mut Writer) {
+    MultiHeader { kind: opcode::ERROR, done: false, err: code }.write(writer);
+    writer.int(code);
 }

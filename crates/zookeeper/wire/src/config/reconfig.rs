@@ -6,7 +6,12 @@
 
 use super::{Ensemble, HostPort, Server};
 use consensus::{NodeId, Position};
+use std::collections::BTreeSet;
 use znodes::{EnsembleState, ErrorCode, Reconfig};
+
+/// Maximum size of a request's lists of servers. It is parsed before the permission check, and
+/// several of its checks compare all pairs of servers.
+const REQUEST_BYTES_MAX: usize = 16 << 10;
 
 /// Returns the requested membership as the new data of `/zookeeper/config`. Implements
 /// [`EnsembleState::change`].
@@ -15,6 +20,11 @@ pub fn reconfigure(
     request: &Reconfig,
     version: Position,
 ) -> Result<String, ErrorCode> {
+    let lists = [&request.joining, &request.leaving, &request.members];
+    if lists.into_iter().flatten().map(String::len).sum::<usize>() > REQUEST_BYTES_MAX {
+        return Err(ErrorCode::BadArguments);
+    }
+
     let current =
         std::str::from_utf8(&servers.config).ok().and_then(|list| list.parse::<Ensemble>().ok());
     let current = current.ok_or(ErrorCode::SystemError)?;
@@ -85,6 +95,12 @@ fn apply_incremental(mut ensemble: Ensemble, request: &Reconfig) -> Result<Ensem
         let id = leaving.parse().map_err(|_| ErrorCode::MarshallingError)?;
         ensemble.servers.remove(&NodeId(id));
     }
+
+    let mut taken: BTreeSet<(HostPort, NodeId)> = ensemble
+        .servers
+        .iter()
+        .flat_map(|(&id, server)| exclusive_addresses(server).map(move |address| (address, id)))
+        .collect();
     for joining in split_commas(&request.joining) {
         let (name, line) = joining
             .split_once('=')
@@ -98,17 +114,21 @@ fn apply_incremental(mut ensemble: Ensemble, request: &Reconfig) -> Result<Ensem
             .parse()
             .map_err(|_| ErrorCode::MarshallingError)?;
         let server = Server::parse(line.trim()).map_err(|_| ErrorCode::BadArguments)?;
-        let others = ensemble.servers.iter().filter(|(other, _)| other.0 != id);
+        for address in ensemble.servers.get(&NodeId(id)).into_iter().flat_map(exclusive_addresses) {
+            taken.remove(&(address, NodeId(id)));
+        }
         let is_taken = |address: &HostPort| {
-            others
-                .clone()
-                .any(|(_, other)| exclusive_addresses(other).any(|taken| taken == *address))
+            taken
+                .range((address.clone(), NodeId(0))..)
+                .next()
+                .is_some_and(|(next, _)| next == address)
         };
         let lacks_client_address =
             requires_client_address && server.client_addresses().next().is_none();
         if lacks_client_address || exclusive_addresses(&server).any(|address| is_taken(&address)) {
             return Err(ErrorCode::BadArguments);
         }
+        taken.extend(exclusive_addresses(&server).map(|address| (address, NodeId(id))));
         ensemble.servers.insert(NodeId(id), server);
     }
     Ok(ensemble)

@@ -1,11 +1,13 @@
 //! Fires the watches that a change triggers.
 
-use super::{AddMode, Watches};
-use crate::{Acl, ErrorCode, Event, Id, NodeEventKind, Tree, path};
-use alloc::collections::BTreeSet;
+use super::{AddMode, Triggered, Watches};
+use crate::{Access, ErrorCode, Event, Id, NodeEventKind, ReadableNode, Tree, path};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+
+/// Encoded size of a watch event without its path.
+const EVENT_OVERHEAD_BYTES: usize = 32;
 
 /// The type of a watch event. The discriminant is the wire code.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -61,9 +63,16 @@ impl SetWatches {
         self.lists().all(Vec::is_empty)
     }
 
-    /// Total size of the paths.
+    /// Number of paths.
+    pub fn len(&self) -> usize {
+        self.lists().map(Vec::len).sum()
+    }
+
+    /// The memory that the paths occupy, which also covers the events that they can cause.
     pub fn bytes(&self) -> usize {
-        self.lists().flatten().map(String::len).sum()
+        let slots: usize = self.lists().map(Vec::capacity).sum();
+        slots * size_of::<String>()
+            + self.lists().flatten().map(|path| EVENT_OVERHEAD_BYTES + path.len()).sum::<usize>()
     }
 
     fn lists(&self) -> impl Iterator<Item = &Vec<String>> {
@@ -73,48 +82,34 @@ impl SetWatches {
 }
 
 impl<W: Ord + Copy> Watches<W> {
-    /// Fires the watches for `event`, and returns the notifications in send order. They carry the
-    /// transaction's zxid. A watcher that fails the ACL check `may_read` is not notified, but its
-    /// watch is still consumed (CVE-2024-23944).
-    pub fn fire(
-        &mut self,
-        event: &Event,
-        mut may_read: impl FnMut(W, &str, &[Acl]) -> bool,
-    ) -> Vec<FiredWatch<W>> {
-        let Event::Node { path, kind, acl, parent_acl, .. } = event else { return Vec::new() };
-        let mut fired = Vec::new();
-        let mut notify = |watchers: BTreeSet<W>,
-                          event: WatchEventKind,
-                          path: &Arc<str>,
-                          acl: &[Acl]| {
-            let readers = watchers.into_iter().filter(|&watcher| may_read(watcher, path, acl));
-            fired.extend(readers.map(|watcher| FiredWatch { watcher, event, path: path.clone() }));
-        };
-        match kind {
-            NodeEventKind::DataChanged => {
-                notify(self.data.trigger(path), WatchEventKind::DataChanged, path, acl)
-            }
-            NodeEventKind::Created => {
-                notify(self.data.trigger(path), WatchEventKind::Created, path, acl)
-            }
-            NodeEventKind::Deleted => {
-                let data_watchers = self.data.trigger(path);
-                let mut child_watchers = self.children.trigger(path);
-                // A watcher with both a data watch and a child watch gets only one delete event.
-                child_watchers.retain(|watcher| !data_watchers.contains(watcher));
-                notify(data_watchers, WatchEventKind::Deleted, path, acl);
-                notify(child_watchers, WatchEventKind::Deleted, path, acl);
+    /// Fires the watches for the events of the transaction `zxid`, and adds them to `triggered`. A
+    /// standard watch is consumed even if its watcher may not read the node.
+    pub fn fire(&mut self, zxid: i64, events: &[Event], triggered: &mut Triggered<W>) {
+        for event in events {
+            let Event::Node { path, kind, acl, parent_acl, .. } = event else { continue };
+            self.data.trigger(path, triggered);
+            let event = match kind {
+                NodeEventKind::DataChanged => WatchEventKind::DataChanged,
+                NodeEventKind::Created => WatchEventKind::Created,
+                NodeEventKind::Deleted => {
+                    self.children.trigger(path, triggered);
+                    WatchEventKind::Deleted
+                }
+            };
+            triggered.notify(zxid, event, || path.clone(), acl);
+
+            if *kind != NodeEventKind::DataChanged
+                && let Some(parent) = path::parent(path)
+            {
+                self.children.trigger(parent, triggered);
+                triggered.notify(
+                    zxid,
+                    WatchEventKind::ChildrenChanged,
+                    || parent.into(),
+                    parent_acl,
+                );
             }
         }
-        if *kind != NodeEventKind::DataChanged
-            && let Some(parent) = path::parent(path)
-        {
-            let watchers = self.children.trigger(parent);
-            if !watchers.is_empty() {
-                notify(watchers, WatchEventKind::ChildrenChanged, &parent.into(), parent_acl);
-            }
-        }
-        fired
     }
 
     /// Restores up to `limit` watches of a reconnected client, removing them from `pending` (Java:
@@ -146,7 +141,8 @@ impl<W: Ord + Copy> Watches<W> {
             remaining -= count;
             paths.drain(..count).collect::<Vec<String>>()
         };
-        let stat = |path: &str| tree.data(path, ids).map(|(_, stat)| stat);
+        let access = Access::new(ids);
+        let stat = |path: &str| tree.readable_node(path, &access).map(ReadableNode::stat);
 
         for path in next(&mut pending.data) {
             match stat(&path) {

@@ -1,7 +1,10 @@
 //! One table of watches (Java: `WatchManager`).
 
+use super::triggered::{Scope, Triggered};
+use crate::path;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::ops::Bound;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,8 +42,8 @@ pub(super) struct WatchTable<W: Ord + Copy> {
     by_path: BTreeMap<Arc<str>, BTreeMap<W, WatchModes>>,
     by_watcher: BTreeMap<W, BTreeSet<Arc<str>>>,
     watches: usize,
-    /// Number of recursive watches. If zero, `trigger` skips the ancestor lookup.
-    recursive: usize,
+    /// The watchers with a recursive watch, by its path.
+    recursive: BTreeMap<Arc<str>, BTreeSet<W>>,
 }
 
 impl<W: Ord + Copy> WatchTable<W> {
@@ -49,7 +52,7 @@ impl<W: Ord + Copy> WatchTable<W> {
             by_path: BTreeMap::new(),
             by_watcher: BTreeMap::new(),
             watches: 0,
-            recursive: 0,
+            recursive: BTreeMap::new(),
         }
     }
 
@@ -82,12 +85,12 @@ impl<W: Ord + Copy> WatchTable<W> {
         };
         let modes =
             self.by_path.entry(path.clone()).or_default().entry(watcher).or_insert(WatchModes(0));
+        if mode == WatchMode::PersistentRecursive {
+            self.recursive.entry(path.clone()).or_default().insert(watcher);
+        }
         if modes.0 == 0 {
             self.watches += 1;
             self.by_watcher.entry(watcher).or_default().insert(path);
-        }
-        if mode == WatchMode::PersistentRecursive && !modes.has(mode) {
-            self.recursive += 1;
         }
         *modes = modes.with(mode);
     }
@@ -109,7 +112,7 @@ impl<W: Ord + Copy> WatchTable<W> {
         let after = *modes;
         if before.has(WatchMode::PersistentRecursive) && !after.has(WatchMode::PersistentRecursive)
         {
-            self.recursive -= 1;
+            remove_recursive(&mut self.recursive, path, watcher);
         }
         if after.0 == 0 {
             self.unwatch(path, watcher);
@@ -150,7 +153,9 @@ impl<W: Ord + Copy> WatchTable<W> {
             if watchers.is_empty() {
                 self.by_path.remove(&path);
             }
-            self.recursive -= usize::from(modes.has(WatchMode::PersistentRecursive));
+            if modes.has(WatchMode::PersistentRecursive) {
+                remove_recursive(&mut self.recursive, &path, watcher);
+            }
             removed += 1;
         }
         self.watches -= removed;
@@ -160,35 +165,56 @@ impl<W: Ord + Copy> WatchTable<W> {
         removed
     }
 
-    /// Returns the watchers of `path` and the recursive watchers of its ancestors, without
-    /// duplicates. Consumes the standard watches on `path` (Java: `WatchManager.triggerWatch`).
-    pub(super) fn trigger(&mut self, path: &str) -> BTreeSet<W> {
-        let mut triggered = BTreeSet::new();
-        let mut consumed = BTreeSet::new();
-        if let Some(watchers) = self.by_path.get_mut(path) {
-            for (&watcher, modes) in watchers.iter_mut() {
-                triggered.insert(watcher);
-                *modes = modes.without(WatchMode::Standard);
-                if modes.0 == 0 {
-                    consumed.insert(watcher);
-                }
+    /// Adds the watchers of `path`, and the recursive watchers of its ancestors, to the next
+    /// notification. Consumes the standard watches on `path` (Java: `WatchManager.triggerWatch`).
+    pub(super) fn trigger(&mut self, path: &str, triggered: &mut Triggered<W>) {
+        self.trigger_node(path, triggered);
+
+        let floor = |path: &str| {
+            let mut before =
+                self.recursive.range::<str, _>((Bound::Unbounded, Bound::Included(path)));
+            before.next_back().map(|(path, _)| &**path)
+        };
+        let Some(parent) = path::parent(path).filter(|_| !self.recursive.is_empty()) else {
+            return;
+        };
+        for ancestor in path::ancestors_in(parent, floor) {
+            if !triggered.extend_group(ancestor, Scope::Descendant) {
+                let watchers = self.recursive[ancestor].iter().copied().collect();
+                triggered.add_lasting_group(ancestor, Scope::Descendant, watchers);
             }
         }
-        for watcher in consumed {
-            self.unwatch(path, watcher);
+    }
+
+    fn trigger_node(&mut self, path: &str, triggered: &mut Triggered<W>) {
+        let Some((path, _)) = self.by_path.get_key_value(path) else { return };
+        if triggered.extend_group(path, Scope::Node) {
+            return;
         }
-        if self.recursive > 0 {
-            let mut ancestor = crate::path::parent(path);
-            while let Some(path) = ancestor {
-                let watchers = self.by_path.get(path).into_iter().flatten();
-                triggered.extend(
-                    watchers
-                        .filter(|(_, modes)| modes.has(WatchMode::PersistentRecursive))
-                        .map(|(&watcher, _)| watcher),
-                );
-                ancestor = crate::path::parent(path);
-            }
+
+        let path = path.clone();
+        let mut lasting = Vec::new();
+        let mut consumed = Vec::new();
+        for (&watcher, modes) in self.by_path.get_mut(&path).into_iter().flatten() {
+            *modes = modes.without(WatchMode::Standard);
+            if modes.0 == 0 { consumed.push(watcher) } else { lasting.push(watcher) }
         }
-        triggered
+        for &watcher in &consumed {
+            self.unwatch(&path, watcher);
+        }
+        triggered.add_group(consumed);
+        triggered.add_lasting_group(&path, Scope::Node, lasting);
+    }
+}
+
+fn remove_recursive<W: Ord + Copy>(
+    recursive: &mut BTreeMap<Arc<str>, BTreeSet<W>>,
+    path: &str,
+    watcher: W,
+) {
+    let watchers = recursive.get_mut(path).expect("watch indexes are consistent");
+    watchers.remove(&watcher);
+    if watchers.is_empty() {
+        recursive.remove(path);
     }
 }
