@@ -218,7 +218,7 @@ async fn a_watcher_waits_for_stream_memory() {
     let cancel = |watch_id| RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
     let create = |watch_id, bytes: usize| {
         // The stream and the dispatcher each keep the key.
-        let key = vec![7; (bytes - 512) / 2].into();
+        let key = vec![7; (bytes - 768) / 2].into();
         RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key, ..Default::default() })
     };
     for id in 1..16 {

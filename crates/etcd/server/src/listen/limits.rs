@@ -23,7 +23,7 @@ use retry::overloaded;
 use tonic::Status;
 
 /// Maximum of [`Budgets::streams`] and [`Budgets::calls`] together. It admits a fleet with 100,000
-/// watch streams and a million watchers.
+/// watch streams and about a million watchers.
 const OPEN_BYTES_MAX: usize = 2 << 30;
 /// The fraction of that memory which streams cannot take.
 const CALLS_FRACTION: usize = 4;

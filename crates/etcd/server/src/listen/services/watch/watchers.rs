@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeBounds;
 use tonic::{Code, Status};
 
-/// Approximate memory of a watcher, without its keys.
-const WATCHER_BYTES: usize = 512;
+/// Measured memory of a watcher that is alone in its group, without its keys.
+const WATCHER_BYTES: usize = 768;
 
 /// Tracks a stream's watchers from their create request until they end.
 pub(super) struct StreamWatchers {
