@@ -45,8 +45,8 @@ pub(crate) const CALL_BYTES: usize = 4 << 10;
 const STREAM_BYTES: usize = 8 << 10;
 /// Measured memory of an idle keep-alive stream.
 const KEEP_ALIVE_BYTES: usize = 5 << 10;
-/// Measured memory of a `Lock`, `Campaign` or `Observe` that waits.
-const WAIT_BYTES: usize = 12 << 10;
+/// Measured memory of a `Lock` that waits. An `Observe` takes 12 KiB.
+const WAIT_BYTES: usize = 16 << 10;
 /// Maximum of [`Budgets::streams`] that a connection gets even beyond the limit: two streams with a
 /// watcher each.
 const FIRST_STREAMS_BYTES: usize = 20 << 10;
