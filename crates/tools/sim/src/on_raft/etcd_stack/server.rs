@@ -666,6 +666,9 @@ impl EtcdWorld {
 
     fn read_page(&mut self, member: usize, file: DataFileId, request: &PageRequest) {
         let page = request.read(&self.process(member).replica.machine().inner.read_view());
+        if !self.check_machine(member) {
+            return;
+        }
         self.clients.keyspace_checker.borrow_mut().count("pages read");
         let incarnation = self.members[member].incarnation;
         let delay = self.read_latency(20);
