@@ -25,7 +25,8 @@ pub fn watch_request(request: pb::WatchCreateRequest) -> CreateWatchRequest {
     }
 }
 
-/// Builds the watch response that the client gets, without its events. [`ResponseEncoder`] adds them.
+/// Builds the watch response that the client gets, without its events. [`ResponseEncoder`] adds
+/// them.
 pub fn response_head(
     header: ResponseHeaderWithoutRevision,
     response: &WatchResponse,

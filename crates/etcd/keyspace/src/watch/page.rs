@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A page has one part per group. A part is read through the index ([`super::walk`]), or by a scan
-//! that all remaining parts share. A page that needs the disk is read from a [`ReadView`] on another
-//! thread. History is immutable, so such a page cannot be stale.
+//! that all remaining parts share. A page that needs the disk is read from a [`ReadView`] on
+//! another thread. History is immutable, so such a page cannot be stale.
 
 use super::collect::{Collected, Collector, build_event};
 use super::selector::Selector;

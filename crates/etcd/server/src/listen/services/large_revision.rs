@@ -1,8 +1,8 @@
 //! Reads and encodes the events of a [`LargeRevision`] in chunks, on background threads.
 //!
 //! A gRPC message starts with its length, so each message is read twice: to measure it, and to send
-//! it. Between two pieces, a stream keeps only a cursor. While response memory is scarce, the pieces
-//! are small, and an event is read again for each of its pieces.
+//! it. Between two pieces, a stream keeps only a cursor. While response memory is scarce, the
+//! pieces are small, and an event is read again for each of its pieces.
 
 use super::response_stream::BATCH_BYTES;
 use crate::listen::context::ClientServiceContext;
@@ -19,7 +19,8 @@ use tonic::Status;
 const CHUNK_BYTES: usize = 256 << 10;
 /// Maximum size of a piece while response memory is plentiful.
 const PIECE_BYTES_MAX: usize = 2 << 20;
-/// Response memory is scarce if a connection may take less than a piece and this fraction of the limit.
+/// Response memory is scarce if a connection may take less than a piece and this fraction of the
+/// limit.
 const SCARCE_FRACTION: usize = 4;
 
 /// Reads one watcher's events of a large revision.

@@ -5,8 +5,9 @@
 //! backpressure: if a client stops reading, its requests are not read either, and the stream
 //! stalls.
 //!
-//! A response is encoded in small pieces, so it never waits for memory, or for the unread streams of
-//! its connection. At a memory limit, a new watcher waits. Clients treat a canceled watcher as final.
+//! A response is encoded in small pieces, so it never waits for memory, or for the unread streams
+//! of its connection. At a memory limit, a new watcher waits. Clients treat a canceled watcher as
+//! final.
 //!
 //! A watcher whose user loses the permission is canceled. If the login ends instead, or auth is
 //! enabled, the stream ends with Unavailable, so that a client with valid credentials authenticates

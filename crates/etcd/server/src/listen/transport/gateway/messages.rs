@@ -75,8 +75,8 @@ impl MessageReader {
         Ok(Some(MessagePart { bytes, is_first, is_last: true }))
     }
 
-    /// Waits until the connection may hold the text of `bytes` more. The batch is charged to the same
-    /// budget, so keeping it meanwhile could block its own release.
+    /// Waits until the connection may hold the text of `bytes` more. The batch is charged to the
+    /// same budget, so keeping it meanwhile could block its own release.
     async fn wait_for_memory(&mut self, budgets: &Budgets, bytes: usize) {
         // A large piece was admitted when it was read.
         if self.batch.len() > 2 * SMALL_MESSAGE_BYTES || budgets.may_stream(bytes) {
