@@ -4,6 +4,7 @@
 mod cycles;
 mod files;
 mod layers;
+mod limits;
 mod links;
 mod reference;
 
@@ -17,6 +18,7 @@ pub(crate) fn tidy() -> Result<()> {
     files::check(&mut errors)?;
     links::check(&mut errors)?;
     reference::check(&mut errors)?;
+    limits::check(&mut errors)?;
     if errors.is_empty() {
         println!("tidy: no problems found");
         return Ok(());
