@@ -110,3 +110,13 @@ fn wal_recovers_from_interrupted_preallocation() {
     assert_eq!(segment.metadata().unwrap().len() % options.preallocate_bytes, 0);
     assert_eq!(Log::open(&disk, options, IDENTITY).unwrap().last(), Position::new(1, 1000));
 }
+
+#[test]
+fn only_the_end_of_an_oversized_journal_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let line = format!("time {}\n", "a ".repeat(500));
+    std::fs::write(dir.path().join("journal"), line.repeat(3000)).unwrap();
+    let lines = journal::Journal::tail(&Disk::real(dir.path()), usize::MAX).unwrap();
+    assert_eq!(lines.len(), (1 << 20) / line.len());
+    assert!(lines.iter().all(|line| line.time == "time"));
+}
