@@ -24,8 +24,8 @@ pub(crate) struct InvariantChecker {
     /// The last position that was verified as synced on a quorum when a member reported it
     /// committed.
     verified_commit: Position,
-    /// The last synced position of each disk that was lost. A leader may still count it.
-    pub(crate) lost_disks: SmallMap<NodeId, Position>,
+    /// Whether a disk was lost.
+    pub(crate) disk_lost: bool,
     /// Whether the members' histories may differ, so that they are not compared.
     pub(crate) allows_fork: bool,
 }
@@ -139,10 +139,10 @@ impl InvariantChecker {
     }
 
     /// Clears the recorded hard state of a member that lost its disk.
-    pub(crate) fn forget(&mut self, member: NodeId, last: Position) {
+    pub(crate) fn forget(&mut self, member: NodeId) {
         self.votes.retain(|(voter, _), _| *voter != member);
         self.epochs.remove(&member);
-        self.lost_disks.insert(member, last);
+        self.disk_lost = true;
     }
 
     /// Checks Election Safety and Leader Completeness for a new leader.
@@ -158,11 +158,6 @@ impl InvariantChecker {
         let first = *self.leaders.get_or_insert_with(epoch, || member);
         if first != member {
             return Err(Violation::TwoLeaders { epoch, first, second: member });
-        }
-
-        // Delayed votes can elect the leader of an epoch that a later one has already superseded.
-        if self.leaders.keys().any(|&other| other > epoch) {
-            return Ok(());
         }
         match self.committed.iter().find(|entry| !log.contains(entry.position)) {
             Some(entry) => {
@@ -228,14 +223,7 @@ impl InvariantChecker {
             return Ok(());
         }
         self.verified_commit = position;
-        let has_synced = |id| {
-            synced.get(&id).is_some_and(|log| log.contains(position))
-                || self
-                    .lost_disks
-                    .get(&id)
-                    .is_some_and(|last| last.epoch == position.epoch && *last >= position)
-        };
-        if members.is_quorum(has_synced) {
+        if members.is_quorum(|id| synced.get(&id).is_some_and(|log| log.contains(position))) {
             Ok(())
         } else {
             Err(Violation::NotOnQuorum { member, position })

@@ -57,7 +57,7 @@ impl<P: Protocol> Player for Runner<P> {
                 is_violation: error.is::<Violation>() || error.is::<BusyLoop>(),
                 // No protocol tolerates lost hard state. In production, an etcd member that lost
                 // its disk is barred from voting (DESIGN: identity).
-                text: if error.is::<Violation>() && !self.world.checker.lost_disks.is_empty() {
+                text: if error.is::<Violation>() && self.world.checker.disk_lost {
                     format!(
                         "{error}: a member lost its disk and then voted without its previous state"
                     )

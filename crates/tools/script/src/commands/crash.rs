@@ -76,13 +76,12 @@ fn replace_disk<P: Protocol>(world: &mut World<P>, id: NodeId, disk: Disk) -> Co
 
     let is_replicated = world.is_replicated();
     let member = world.member_mut(id)?;
-    let last = member.disk.synced.last();
     member.disk = Disk { manual: member.disk.manual, ..disk };
     member.has_unnoticed_loss = is_replicated;
     member.machine = StateMachine::default();
     member.epoch = 0;
     member.committed = Position::ZERO;
-    world.checker.forget(id, last);
+    world.checker.forget(id);
     world.reports.report(|checker| checker.on_recoverable_wipe(member_index(id)));
 
     // Replacing a disk takes longer than any message.
