@@ -12,7 +12,7 @@
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::Connection;
 use crate::counters::Counters;
-use crate::view::{ACL_ENTRY_COST_BYTES, ReplyBytesThisStep};
+use crate::view::{ACL_ENTRY_COST_BYTES, ReplyBytesThisStep, STEP_BUDGET_BYTES};
 use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use alloc::rc::Rc;
 use alloc::sync::Arc;
@@ -24,8 +24,10 @@ use core::ops::Range;
 use znodes::{Access, Acl, Notification, Permissions, SHORT_ACL_ENTRIES_MAX};
 use zookeeper_wire::client::encode_event;
 
-/// Size of the chunks in which a backlog is sent.
-const CHUNK_BYTES: usize = 16 << 10;
+/// Minimum size of the chunks in which a backlog is sent.
+const CHUNK_BYTES_MIN: usize = 16 << 10;
+/// Number of buffers that can hold a connection's chunks: its output, the relay's and the socket's.
+const CHUNKS_IN_TRANSIT: usize = 3;
 /// Size of a watcher's events below which a copy takes about as much memory as a cursor.
 const CURSOR_BYTES: usize = 256;
 /// Number of copies of a batch that its watchers may get in total.
@@ -62,6 +64,8 @@ pub(crate) struct RetainedMemory(Rc<RefCell<RetainedTotals>>);
 #[derive(Default)]
 struct RetainedTotals {
     bytes: usize,
+    /// The number of backlogs that share the memory for chunks.
+    backlogs: usize,
     /// The number of batches that refer to each ACL, by its address. A batch can keep the ACL of a
     /// deleted node alive.
     acls: BTreeMap<usize, usize>,
@@ -101,6 +105,8 @@ pub(crate) struct Backlog {
     cursor_bytes: usize,
     /// The memory of their batches, which other connections may share.
     batch_bytes: usize,
+    /// Set while the backlog is counted there.
+    memory: Option<RetainedMemory>,
 }
 
 struct BacklogPart {
@@ -128,7 +134,7 @@ impl Connection {
         if cursor.remaining_bytes > batch.copied_bytes_max {
             self.zxid_seen = self.zxid_seen.max(batch.zxid);
             batch.retain(memory);
-            return self.backlog.push(cursor);
+            return self.backlog.push(cursor, memory);
         }
 
         let access = Access::new(&self.ids);
@@ -144,28 +150,28 @@ impl Connection {
     }
 
     /// Moves a chunk of the backlog to the output buffer, as far as the step's budget allows.
-    pub(crate) fn fill_output(&mut self, delivery: &mut Delivery<'_>) {
+    pub(crate) fn fill_output(&mut self, chunk_bytes: usize, delivery: &mut Delivery<'_>) {
         let Connection { backlog, output, ids, stats, .. } = self;
-        while output.len() < CHUNK_BYTES && !backlog.is_empty() && !delivery.work.is_over_budget() {
+        while output.len() < chunk_bytes && !backlog.is_empty() && !delivery.work.is_over_budget() {
             let Some(BacklogPart { before, cursor }) = backlog.parts.front_mut() else {
-                move_bytes(&mut backlog.tail, output);
+                move_bytes(&mut backlog.tail, output, chunk_bytes);
                 continue;
             };
             if !before.is_empty() {
-                backlog.buffered_bytes -= move_bytes(before, output);
+                backlog.buffered_bytes -= move_bytes(before, output, chunk_bytes);
                 continue;
             }
 
             let access = Access::new(&ids[..cursor.id_count]);
             backlog.event_bytes -= cursor.remaining_bytes;
             while cursor.remaining_bytes > 0
-                && output.len() < CHUNK_BYTES
+                && output.len() < chunk_bytes
                 && !delivery.work.is_over_budget()
             {
                 if cursor.frame.is_empty() {
                     stats.sent += u64::from(cursor.next_frame(&access, delivery));
                 }
-                cursor.copy_frame(output, CHUNK_BYTES - output.len());
+                cursor.copy_frame(output, chunk_bytes - output.len());
             }
             backlog.event_bytes += cursor.remaining_bytes;
             if cursor.remaining_bytes == 0 {
@@ -221,7 +227,11 @@ impl Backlog {
         self.buffered_bytes + self.tail.len()
     }
 
-    fn push(&mut self, cursor: EventCursor) {
+    fn push(&mut self, cursor: EventCursor, memory: &RetainedMemory) {
+        if self.memory.replace(memory.clone()).is_none() {
+            memory.0.borrow_mut().backlogs += 1;
+        }
+
         self.buffered_bytes += self.tail.len();
         self.event_bytes += cursor.remaining_bytes;
         self.cursor_bytes += cursor.held_bytes();
@@ -236,15 +246,23 @@ impl Backlog {
     }
 }
 
+impl Drop for Backlog {
+    fn drop(&mut self) {
+        if let Some(memory) = &self.memory {
+            memory.0.borrow_mut().backlogs -= 1;
+        }
+    }
+}
+
 /// Fills the chunk in `output`, or replaces an empty `output` without copying. Returns the number
 /// of bytes moved.
-fn move_bytes(from: &mut BytesMut, output: &mut BytesMut) -> usize {
+fn move_bytes(from: &mut BytesMut, output: &mut BytesMut, chunk_bytes: usize) -> usize {
     if output.is_empty() {
         *output = core::mem::take(from);
         return output.len();
     }
 
-    let bytes = from.len().min(CHUNK_BYTES - output.len());
+    let bytes = from.len().min(chunk_bytes - output.len());
     output.extend_from_slice(&from[..bytes]);
     from.advance(bytes);
     bytes
@@ -272,7 +290,7 @@ impl EventCursor {
         {
             self.heads.pop();
             self.remaining_bytes -= frame.len();
-            delivery.work.add(frame.len().min(CHUNK_BYTES));
+            delivery.work.add(frame.len().min(CHUNK_BYTES_MIN));
             if let Some(&event) = self.batch.groups[group].events.get(position + 1) {
                 self.heads.push(Reverse((event, group, position + 1)));
             }
@@ -389,6 +407,15 @@ impl Drop for EventBatch {
 impl RetainedMemory {
     pub(crate) fn bytes(&self) -> usize {
         self.0.borrow().bytes
+    }
+
+    /// The size of the chunks with which all backlogs together take about `total_bytes`.
+    ///
+    /// A connection sends about one chunk per iteration. If that is less than an iteration's events,
+    /// a watcher falls behind however fast it reads.
+    pub(crate) fn chunk_bytes(&self, total_bytes: usize) -> usize {
+        let chunks = CHUNKS_IN_TRANSIT * self.0.borrow().backlogs.max(1);
+        (total_bytes / chunks).clamp(CHUNK_BYTES_MIN, STEP_BUDGET_BYTES)
     }
 }
 

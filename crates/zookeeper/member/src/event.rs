@@ -268,8 +268,8 @@ impl fmt::Display for ConnectionEvent {
             ConnectionEventKind::OutOfMemory { bytes } => write!(
                 f,
                 "closing connection: the server's buffers are full, and this client holds {bytes} \
-                 bytes of unread watch events or identities. Check the client, or raise the \
-                 cgroup's memory limit"
+                 bytes of unread watch events, replies or identities. Check the client, or raise \
+                 the cgroup's memory limit"
             ),
             ConnectionEventKind::RepliesUnread { bytes } => write!(
                 f,

@@ -92,6 +92,7 @@ impl Connections {
         let now = self.now;
         let is_holding = self.is_holding();
         let backpressure = self.backpressure();
+        let chunk_bytes = self.table.retained.chunk_bytes(self.memory.optional_bytes_max());
         let Some(connection) = self.table.get_mut(id) else { return };
         let lease_end = self.confirmations.lease_end(connection, is_holding);
         if lease_end <= now && withhold_output(connection, self.hold.is_leaderless()) {
@@ -109,7 +110,8 @@ impl Connections {
         let unsent_bytes = connection.unsent_bytes();
         if !connection.backlog.is_empty() {
             let settings = &self.settings.tree;
-            connection.fill_output(&mut Delivery { settings, counters: &mut self.counters, work });
+            let mut delivery = Delivery { settings, counters: &mut self.counters, work };
+            connection.fill_output(chunk_bytes, &mut delivery);
         }
         let has_backlog = !connection.backlog.is_empty();
         connection.output_len_max = connection.output_len_max.max(connection.output.len());

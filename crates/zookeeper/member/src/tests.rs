@@ -285,11 +285,12 @@ impl Harness {
         connection.output_len_max = 0;
         let mut output = core::mem::take(&mut connection.output);
         while !connection.backlog.is_empty() {
-            connection.fill_output(&mut crate::backlog::Delivery {
+            let mut delivery = crate::backlog::Delivery {
                 settings: self.tree.settings(),
                 counters: &mut self.connections.counters,
                 work: &ReplyBytesThisStep::default(),
-            });
+            };
+            connection.fill_output(16 << 10, &mut delivery);
             output.extend_from_slice(&core::mem::take(&mut connection.output));
         }
         output

@@ -158,6 +158,7 @@ impl Connections {
     /// Whether some replies would have to wait. Otherwise their size is not estimated.
     fn is_near_limit(&self, connection: &Connection) -> bool {
         connection.awaits_memory
+            || self.shared_bytes() > self.memory.limit / 4
             || !connection.share_of(self.memory.limit, self.table.input_bytes()).admits(
                 self.shared_bytes(),
                 connection.buffered_bytes,
@@ -177,9 +178,10 @@ impl Connections {
         let total = self.shared_bytes();
         let input_bytes = self.table.input_bytes();
         let Some(connection) = self.table.get_mut(id) else { return true };
+        let limit = self.memory.limit;
         let held = connection.buffered_bytes.max(connection.output.len());
         let is_admitted =
-            connection.share_of(self.memory.limit, input_bytes).admits(total, held, wanted)
+            has_room(connection.share_of(limit, input_bytes), limit, total, held, wanted)
                 || self.memory.exempt == Some((id, connection.frame_count()));
 
         match (core::mem::replace(&mut connection.awaits_memory, !is_admitted), is_admitted) {
@@ -202,11 +204,8 @@ impl Connections {
 
         waiters.retain(|&(id, wanted)| {
             let Some(connection) = self.table.get_mut(id) else { return false };
-            if !connection.share_of(*limit, input_bytes).admits(
-                total,
-                connection.buffered_bytes,
-                wanted,
-            ) {
+            let share = connection.share_of(*limit, input_bytes);
+            if !has_room(share, *limit, total, connection.buffered_bytes, wanted) {
                 // A client with unread output may be frozen, and one in the middle of a request may
                 // be slow.
                 let is_uploading = connection.input.len() > 2 * SMALL_BUFFER_BYTES
@@ -285,6 +284,12 @@ impl Connection {
     fn frame_count(&self) -> u64 {
         self.stats.received + self.stats.sent
     }
+}
+
+/// The rule counts a step as at most a quarter of its limit, but a reply is built at once. A larger
+/// one must fit in `limit` with its full size, or wait for the exemption.
+fn has_room(share: FairShare, limit: usize, total: usize, held: usize, wanted: usize) -> bool {
+    share.admits(total, held, wanted) && (wanted <= share.limit() / 4 || total + wanted <= limit)
 }
 
 /// The estimated size of the reply, if the request is a read. Other replies are small.

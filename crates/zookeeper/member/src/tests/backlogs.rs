@@ -134,6 +134,7 @@ fn closing_connection_streams_its_backlog_without_a_permit() {
     }
 
     let mut harness = Harness::new();
+    harness.connections.limit_memory(9 << 20);
     harness.connections.begin_publishing();
     let (writer, watchers) = watched(&mut harness);
     harness.commit_write(writer, creates(0..200));
@@ -149,6 +150,43 @@ fn closing_connection_streams_its_backlog_without_a_permit() {
     }
     assert!(recorder.has_hung_up);
     assert_eq!(recorder.received.len(), 200 * (32 + path(0).len()));
+}
+
+#[test]
+fn prompt_watchers_keep_up_with_a_steady_writer() {
+    /// Accepts all output, and counts it.
+    struct Prompt(usize);
+    impl Sockets for Prompt {
+        fn send(
+            &mut self,
+            _: ConnectionId,
+            output: &mut BytesMut,
+            _: Option<ReadPermit>,
+        ) -> SendResult {
+            self.0 += core::mem::take(output).len();
+            SendResult::All
+        }
+        fn update(&mut self, _: PublishedUpdate) {}
+        fn hang_up(&mut self, _: ConnectionId, _: Instant) {}
+        fn resume_reading(&mut self, _: ConnectionId, _: bool) {}
+    }
+
+    let mut harness = Harness::new();
+    let (writer, watchers) = watched(&mut harness);
+    let mut sockets = Prompt(0);
+    for first in (0..600).step_by(200) {
+        harness.commit_write(writer, creates(first..first + 200));
+
+        // Each connection gets one turn between two iterations.
+        for &id in &watchers {
+            harness.connections.table.mark_dirty(id);
+            harness.connections.flush(&mut sockets);
+        }
+        assert_eq!(sockets.0, WATCHERS * (first + 200) * (32 + path(0).len()));
+    }
+
+    // Backlogs that have ended leave their share to the others.
+    assert_eq!(harness.connections.table.retained.chunk_bytes(300_000), 100_000);
 }
 
 #[test]
