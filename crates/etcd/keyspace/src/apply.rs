@@ -10,6 +10,7 @@
 //! revision and linearizable reads wait. The reads within a command are left to the member that
 //! has its client (`deferred`).
 
+use crate::expiry::STALL_THRESHOLD;
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
@@ -44,9 +45,26 @@ enum RemainingWork {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    /// Whether a command is partially applied. Changes must not be flushed in this state.
+    /// Whether a command needs further steps.
     pub fn is_unfinished(&self) -> bool {
         self.unfinished.is_some()
+    }
+
+    /// Whether an unfinished command has changed the state, which must then not be flushed. One
+    /// that still compares has not. Under a backlog of those, most iterations end in a command.
+    pub fn has_partial_changes(&self) -> bool {
+        self.unfinished.as_ref().is_some_and(|UnfinishedCommand { at, work, .. }| {
+            at.sub > 0 || matches!(work, RemainingWork::Revoke(_))
+        })
+    }
+
+    /// Whether no lease may expire, because an unfinished command blocks keep-alives. Comparisons
+    /// count only once they take long enough to extend the leases.
+    pub(crate) fn suspends_expiry(&self) -> bool {
+        let is_stall = |command: &UnfinishedCommand| {
+            self.expiry.now().since(command.started_at) >= STALL_THRESHOLD
+        };
+        self.has_partial_changes() || self.unfinished.as_ref().is_some_and(is_stall)
     }
 
     pub(crate) fn assert_can_apply(&self, position: Position) {

@@ -45,7 +45,7 @@ const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const REVOKE_RETRY_DELAY: Duration = Duration::from_secs(3);
 
 /// Minimum stall that extends leases. Shorter ones are no worse than network latency.
-const STALL_THRESHOLD: Duration = Duration::from_millis(100);
+pub(crate) const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// Placeholder log index for a checkpoint that has not been proposed yet.
 const PENDING_CHECKPOINT: u64 = u64::MAX;

@@ -33,7 +33,7 @@ impl<V: ValueStore> Keyspace<V> {
     ///
     /// Only for write-behind value stores. Others do not track unflushed changes.
     pub fn flush(&mut self) -> FlushBatch {
-        assert!(!self.is_unfinished(), "cannot flush a partially applied command");
+        assert!(!self.has_partial_changes(), "cannot flush a partially applied command");
         let UnwrittenChanges { changes, removed } = self.values.take_unwritten();
         FlushBatch {
             applied: self.applied,

@@ -580,8 +580,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     }
 
     fn deadline(&self) -> Instant {
-        // Do not expire leases while keep-alives are blocked by a partially applied command.
-        if self.is_unfinished() { Instant::NEVER } else { self.expiry.deadline() }
+        if self.suspends_expiry() { Instant::NEVER } else { self.expiry.deadline() }
     }
 
     fn due(&mut self, now: Instant) -> Vec<Command> {

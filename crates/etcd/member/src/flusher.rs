@@ -95,7 +95,7 @@ impl<Proof: Copy> Flusher<Proof> {
     ) -> bool {
         if self.flushing.is_some()
             || self.installing
-            || machine.is_unfinished()
+            || machine.has_partial_changes()
             || self.is_clean(machine)
         {
             return false;
@@ -221,7 +221,12 @@ impl<Proof: Copy> Flusher<Proof> {
 mod tests {
     use super::*;
     use crate::testing::{Machine, put};
-    use consensus::{Configuration, NodeId};
+    use alloc::vec::Vec;
+    use consensus::{Configuration, NodeId, WallTime};
+    use keyspace::{
+        Command, Compare, CompareFieldAndValue, CompareOperator, DeleteRangeRequest,
+        LeaseGrantRequest, Op, PutRequest, TxnRequest,
+    };
 
     const NOW: Instant = Instant::ZERO;
 
@@ -293,6 +298,48 @@ mod tests {
     }
 
     #[test]
+    fn comparisons_delay_neither_a_flush_nor_an_expiry() {
+        let mut member = Member::new(1);
+        let grant = Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 60 });
+        member.machine.apply(Position::new(1, 1), grant, &mut Vec::new()).unwrap();
+        (1..10).for_each(|key| put(&mut member.machine, &[key], 1));
+        member.machine.lead(NOW);
+        member.machine.set_keys_per_step(2);
+        let expiry = member.machine.deadline();
+        let applied = member.machine.applied();
+
+        let all = DeleteRangeRequest { key: "\0".into(), range_end: "z".into(), prev_kv: false };
+        let compare = Compare {
+            key: all.key.clone(),
+            range_end: all.range_end.clone(),
+            operator: CompareOperator::Equal,
+            operand: CompareFieldAndValue::Version(1),
+        };
+        let marker = PutRequest { key: "z".into(), ..PutRequest::default() };
+        let txn = Command::Txn(TxnRequest {
+            compare: [compare].into(),
+            success: [Op::Put(marker), Op::DeleteRange(all)].into(),
+            failure: Vec::new(),
+        });
+        let next = Position::new(1, applied.index + 1);
+        assert!(member.machine.begin_apply(next, txn, &mut Vec::new()).is_none());
+        assert!(member.machine.deadline() == expiry && expiry < Instant::NEVER);
+        assert!(member.is_due(NOW));
+        assert_eq!(member.begin(), applied);
+        member.end(applied);
+
+        // Slow comparisons extend the leases, so none may expire before they end.
+        member.machine.set_time(NOW + Duration::from_secs(1), WallTime::default());
+        assert_eq!(member.machine.deadline(), Instant::NEVER);
+
+        // Once the transaction has changed a key, a flush would store half of it.
+        while member.machine.values().waiting_bytes() == 0 {
+            assert!(member.machine.continue_apply(&mut Vec::new()).is_none());
+        }
+        assert!(!member.flusher.is_due(NOW, &member.machine, true));
+    }
+
+    #[test]
     fn jitter_staggers_flushes_across_members() {
         // Large values reach the size limit first, small values the time limit.
         for (value_bytes, pause) in [(1_000, Duration::ZERO), (1, Duration::from_millis(20))] {
@@ -303,7 +350,7 @@ mod tests {
                     machine: Machine::new(),
                     flusher: Flusher::new(Position::ZERO, options),
                 };
-                let mut flushes = alloc::vec::Vec::new();
+                let mut flushes = Vec::new();
                 for entry in 0..3_000 {
                     put(&mut member.machine, b"key", value_bytes);
                     if member.is_due(NOW + entry * pause) {
