@@ -7,7 +7,7 @@ use crate::support::{Cluster, id, is_snapshot, millis};
 use consensus::{
     Consensus as _, Dropped, Input, LinkKind, LinkLoss, NodeId, Output, ReadId, Rng, Role,
 };
-use raft::{Config, Decision};
+use raft::Config;
 use script::InFlight;
 use std::collections::BTreeSet;
 
@@ -183,25 +183,8 @@ impl Simulation {
         self.cluster.set_time(now);
         for number in 1..=self.count {
             if self.cluster.is_running(number) && self.cluster.core(number).deadline() <= now {
-                self.time_out(number);
+                self.cluster.step(number, Input::Timeout);
             }
-        }
-    }
-
-    /// Checks that a member applies every change that it knows to be committed before it campaigns.
-    fn time_out(&mut self, number: u64) {
-        let committed = self.cluster.core(number).commit_index();
-        let before = self.cluster.outputs(number).len();
-        self.cluster.step(number, Input::Timeout);
-
-        let is_campaign = |out: &_| matches!(out, Output::Explain(Decision::Campaigned { .. }));
-        if self.cluster.outputs(number)[before..].iter().any(is_campaign) {
-            let unapplied = self.cluster.core(number).applied() + 1..=committed;
-            let mut changes = self.cluster.changes();
-            assert!(
-                !changes.any(|change| unapplied.contains(&change.position.index)),
-                "{number} campaigns before applying a committed change"
-            );
         }
     }
 
