@@ -12,8 +12,7 @@ use etcd_storage::{
     open_keyspace,
 };
 use keyspace::{
-    Command, Keyspace, KeyspaceResult, MemoryValues, PutRequest, ReadValues,
-    ValueStore,
+    Command, Keyspace, KeyspaceResult, MemoryValues, PutRequest, ReadValues, ValueStore,
 };
 use std::collections::BTreeMap;
 
