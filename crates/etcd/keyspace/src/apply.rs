@@ -150,7 +150,7 @@ impl<V: ValueStore> Keyspace<V> {
             self.expiry.on_revoked(id);
         }
         self.applied = position;
-        self.expiry.extend_all(self.expiry.now().since(started_at));
+        self.expiry.on_command_ended(started_at);
         Some(response)
     }
 

@@ -47,6 +47,10 @@ const REVOKE_RETRY_DELAY: Duration = Duration::from_secs(3);
 /// Minimum stall that extends leases. Shorter ones are no worse than network latency.
 pub(crate) const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 
+/// Time for which a backlog of short commands may delay keep-alives without extending the leases.
+/// So leases still expire under a sustained load.
+const BACKLOG_TOLERANCE: Duration = Duration::from_millis(250);
+
 /// Placeholder log index for a checkpoint that has not been proposed yet.
 const PENDING_CHECKPOINT: u64 = u64::MAX;
 
@@ -126,6 +130,16 @@ pub(crate) struct LeaseExpiryTracker {
     pub(crate) counts: LeaseCounts,
     now: Instant,
     timers: Option<LeaseTimers>,
+    backlog: Option<Backlog>,
+}
+
+/// Commands that were applied without a pause. A keep-alive waits for all of them.
+#[derive(Clone, Copy, Debug)]
+struct Backlog {
+    /// When the last command ended.
+    ended_at: Instant,
+    /// The start of the time that has yet to extend the leases.
+    extends_from: Instant,
 }
 
 /// A leader's timers: one for each lease.
@@ -159,6 +173,22 @@ impl LeaseExpiryTracker {
 
     pub(crate) fn now(&self) -> Instant {
         self.now
+    }
+
+    /// Extends every lease by the time for which a command, or the backlog before it, has blocked
+    /// keep-alives.
+    pub(crate) fn on_command_ended(&mut self, started_at: Instant) {
+        let mut extends_from = match self.backlog {
+            Some(backlog) if backlog.ended_at == started_at => backlog.extends_from,
+            _ => started_at + BACKLOG_TOLERANCE,
+        };
+
+        let stall = self.now.since(extends_from.min(started_at));
+        if stall >= STALL_THRESHOLD {
+            self.extend_all(stall);
+            extends_from = extends_from.max(self.now);
+        }
+        self.backlog = Some(Backlog { ended_at: self.now, extends_from });
     }
 
     /// Extends every lease by the duration of a stall that blocked keep-alives.

@@ -41,6 +41,33 @@ fn small_commands_share_iteration_budget() {
 }
 
 #[test]
+fn backlog_of_short_commands_extends_leases() {
+    let extension = |pause_millis| {
+        let mut machine = machine();
+        machine.grant(7, 2).unwrap();
+        (0..60).for_each(|key| drop(machine.put(put(&format!("k{key:02}"), "")).unwrap()));
+        machine.keyspace.lead(Instant::ZERO);
+        let deadline = machine.keyspace.deadline();
+
+        // Twenty commands of 50 ms each.
+        let mut now = Instant::ZERO;
+        for first in (0..60).step_by(3) {
+            now = now + Duration::from_millis(pause_millis);
+            machine.keyspace.set_time(now, WallTime::default());
+            let keys = delete(&format!("k{first:02}"), &format!("k{:02}", first + 3));
+            assert!(!begin(&mut machine, keys));
+            now = now + Duration::from_millis(50);
+            machine.keyspace.set_time(now, WallTime::default());
+            while machine.keyspace.continue_apply(&mut Vec::new()).is_none() {}
+        }
+        machine.keyspace.deadline().since(deadline)
+    };
+
+    assert_eq!(extension(0), Duration::from_millis(700), "all but the first 250 ms, in steps");
+    assert_eq!(extension(1), Duration::ZERO, "keep-alives are served between the commands");
+}
+
+#[test]
 fn lease_does_not_expire_while_long_command_blocks_keep_alives() {
     let mut machine = machine();
     machine.grant(7, 2).unwrap();
