@@ -150,8 +150,13 @@ async fn reverted_member_elects_no_leader_until_it_has_caught_up() {
     cluster.options.get_mut(&2).unwrap().dir = cluster.dir(6);
     cluster.start(2).await;
     cluster.start(3).await;
-    until(|| cluster.journal(2).contains("vote_rejected")).await;
-    assert!(cluster.journal(2).contains("data_forgotten"));
+
+    // The copied journal may have a rejected vote of the first election.
+    until(|| {
+        let journal = cluster.journal(2);
+        journal.split_once("data_forgotten").is_some_and(|(_, rest)| rest.contains("vote_rejected"))
+    })
+    .await;
     assert_eq!(cluster.nodes[&3].status().leader, None);
 
     cluster.start(1).await;
