@@ -3,8 +3,8 @@
 //! [`Node`] replaces the library's `Value`, which rejects the duplicate keys that etcd accepts.
 //!
 //! The library limits nesting to 128 levels, but only after it has scanned a document: [`check_text`]
-//! bounds that scan. It expands each alias anew, so a small file can describe a huge document:
-//! [`Expansion`] bounds that.
+//! bounds that scan. It expands every use of an alias, so a small file can describe a huge
+//! document: [`Expansion`] bounds that.
 
 use cli::text::{SETTINGS_MAX, too_many_settings};
 use serde::de::{

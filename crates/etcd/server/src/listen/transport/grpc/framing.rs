@@ -16,8 +16,8 @@ use tonic::codegen::BoxStream;
 use tonic::{Code, Status};
 
 pub(super) const ENCODING: &str = "grpc-encoding";
-/// Compressed bytes per step. Ten bits encode an empty DEFLATE block, for which the decoder builds
-/// its tables anew, so a message can take seconds and yield nothing.
+/// Compressed bytes per step. Ten bits encode an empty DEFLATE block, for which the decoder rebuilds
+/// its tables, so a message can take seconds and yield nothing.
 const STEP_BYTES: usize = 128;
 /// Approximate memory of a decoder.
 const DECODER_BYTES: usize = 44 << 10;
