@@ -6,7 +6,8 @@
 //!
 //! Small holders never wait, so thousands of them can fill the limit with the beginnings of large
 //! requests. The oldest waiter that holds little is therefore *exempt* for one request. That also
-//! keeps a stream of smaller requests from starving a large one.
+//! keeps a stream of smaller requests from starving a large one. A reply above a quarter of the
+//! limit always takes the exemption, so only one is in memory at a time.
 
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};
@@ -85,10 +86,15 @@ impl Connections {
         self.table.account_memory(id, self.memory.optional_bytes_max());
         let Some(connection) = self.table.get(id) else { return };
 
+        // Far from the limit, a reply is built without an estimate.
+        let limit = self.memory.limit;
+        if connection.reply_bytes > limit / 4 && connection.unsent_event_bytes() == 0 {
+            self.memory.exempt.get_or_insert((id, connection.frame_count() - 1));
+        }
+
         // Waiting frees neither events nor identities. They may exceed the limit by 3/4, which
         // their largest holder reaches first.
         let total = self.table.buffered_bytes();
-        let limit = self.memory.limit;
         let bytes =
             if total > limit { connection.unread_event_bytes() + connection.id_bytes() } else { 0 };
         if bytes > SMALL_BUFFER_BYTES && total + bytes > self.memory.hard_limit() {
@@ -158,6 +164,7 @@ impl Connections {
     /// Whether some replies would have to wait. Otherwise their size is not estimated.
     fn is_near_limit(&self, connection: &Connection) -> bool {
         connection.awaits_memory
+            || self.memory.exempt.is_some()
             || self.shared_bytes() > self.memory.limit / 4
             || !connection.share_of(self.memory.limit, self.table.input_bytes()).admits(
                 self.shared_bytes(),
@@ -180,9 +187,8 @@ impl Connections {
         let Some(connection) = self.table.get_mut(id) else { return true };
         let limit = self.memory.limit;
         let held = connection.buffered_bytes.max(connection.output.len());
-        let is_admitted =
-            has_room(connection.share_of(limit, input_bytes), limit, total, held, wanted)
-                || self.memory.exempt == Some((id, connection.frame_count()));
+        let is_admitted = has_room(connection.share_of(limit, input_bytes), total, held, wanted)
+            || self.memory.exempt == Some((id, connection.frame_count()));
 
         match (core::mem::replace(&mut connection.awaits_memory, !is_admitted), is_admitted) {
             (false, false) => self.memory.waiters.push_back((id, wanted)),
@@ -205,7 +211,7 @@ impl Connections {
         waiters.retain(|&(id, wanted)| {
             let Some(connection) = self.table.get_mut(id) else { return false };
             let share = connection.share_of(*limit, input_bytes);
-            if !has_room(share, *limit, total, connection.buffered_bytes, wanted) {
+            if !has_room(share, total, connection.buffered_bytes, wanted) {
                 // A client with unread output may be frozen, and one in the middle of a request may
                 // be slow.
                 let is_uploading = connection.input.len() > 2 * SMALL_BUFFER_BYTES
@@ -287,9 +293,9 @@ impl Connection {
 }
 
 /// The rule counts a step as at most a quarter of its limit, but a reply is built at once. A larger
-/// one must fit in `limit` with its full size, or wait for the exemption.
-fn has_room(share: FairShare, limit: usize, total: usize, held: usize, wanted: usize) -> bool {
-    share.admits(total, held, wanted) && (wanted <= share.limit() / 4 || total + wanted <= limit)
+/// one waits for the exemption.
+fn has_room(share: FairShare, total: usize, held: usize, wanted: usize) -> bool {
+    share.admits(total, held, wanted) && wanted <= share.limit() / 4
 }
 
 /// The estimated size of the reply, if the request is a read. Other replies are small.

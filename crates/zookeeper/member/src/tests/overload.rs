@@ -147,7 +147,7 @@ fn large_replies_wait_before_smaller_ones_and_all_arrive() {
 }
 
 #[test]
-fn huge_replies_count_with_their_full_size_and_all_arrive() {
+fn huge_replies_are_built_one_at_a_time_and_all_arrive() {
     let mut harness = Harness::limited(30);
     let readers = [(); 4].map(|()| harness.client());
     for id in readers {
@@ -155,10 +155,9 @@ fn huge_replies_count_with_their_full_size_and_all_arrive() {
         harness.call(id, &RequestWithHeader::read(1, read, false));
     }
 
-    // One reply fits, and one is exempt.
     for id in readers {
         readers.iter().for_each(|&id| harness.serve(id));
-        assert!(harness.connections.table.buffered_bytes() < 15_000_000);
+        assert!(harness.connections.table.buffered_bytes() < 8_000_000);
         assert_eq!(harness.frames(id).len(), 1);
         harness.serve(id);
     }
