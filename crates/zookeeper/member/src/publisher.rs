@@ -151,15 +151,11 @@ fn copy_for_relay(
     }
     let mut children = None;
     if matches!(read.op, opcode::GET_CHILDREN | opcode::GET_CHILDREN2) {
-        let mut list = String::new();
-        let length_bytes = 4 * stat.num_children as usize;
-        for name in names {
-            list.push_str(name);
-            list.push('/');
-            if length_bytes + list.len() > BUFFER_BYTES {
-                return None;
-            }
+        if view.tree.children_bytes(read.path) + stat.num_children as usize > BUFFER_BYTES {
+            return None;
         }
+        let mut list = String::new();
+        names.for_each(|name| list.extend([name, "/"]));
         children = Some(list.into());
     }
     let node =

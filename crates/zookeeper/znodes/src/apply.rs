@@ -20,8 +20,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// A node that a transaction creates.
-struct NewNode {
-    path: String,
+struct NewNode<'a> {
+    path: &'a str,
     data: Option<Bytes>,
     acl: Vec<Acl>,
     owner: i64,
@@ -54,11 +54,8 @@ impl Tree {
             }
             Change::Create { path, data, acl, ephemeral, parent_cversion, ttl } => {
                 let owner = EphemeralOwner::encode(kind, header.session, ephemeral, ttl);
-                let stat = self.create(
-                    header,
-                    NewNode { path: path.clone(), data, acl, owner, parent_cversion },
-                    events,
-                )?;
+                let node = NewNode { path: &path, data, acl, owner, parent_cversion };
+                let stat = self.create(header, node, events)?;
                 Ok(OpResponse::Created { path, stat })
             }
             Change::Delete { path } => {
@@ -93,7 +90,15 @@ impl Tree {
     ) -> Response {
         let code =
             |change: &Change| if let Change::Error { code } = change { Some(*code) } else { None };
-        if let Some(failed) = changes.iter().position(|(_, change)| code(change).is_some()) {
+        let failed = changes.iter().position(|(_, change)| code(change).is_some());
+        if !self.is_response_awaited {
+            for (kind, change) in changes.into_iter().filter(|_| failed.is_none()) {
+                let _unused = self.apply_change(header, kind, change, events);
+            }
+            return Ok(OpResponse::Multi(Vec::new()));
+        }
+
+        if let Some(failed) = failed {
             // If any operation failed, none is applied, even though the log contains the earlier
             // ones.
             let outcome =
@@ -130,12 +135,12 @@ impl Tree {
     fn create(
         &mut self,
         header: &Header,
-        creation: NewNode,
+        creation: NewNode<'_>,
         events: &mut Vec<Event>,
     ) -> Result<Stat, ErrorCode> {
         let NewNode { path, data, acl, owner, parent_cversion } = creation;
         let zxid = header.position.zxid() as i64;
-        let parent = self.parent_of(&path).ok_or(ErrorCode::NoNode)?;
+        let parent = self.parent_of(path).ok_or(ErrorCode::NoNode)?;
 
         // During replay the child may have been deleted again, and the parent's Stat is then newer
         // than this transaction. (If the node still exists, Java updates the parent only for a
@@ -152,7 +157,7 @@ impl Tree {
             }
         });
 
-        if let Some(slot) = self.nodes.find(&path) {
+        if let Some(slot) = self.nodes.find(path) {
             // Java writes the ACLs before the nodes, so a snapshot can have this node without its
             // ACL (ZOOKEEPER-4846). If the node has a newer ACL, the transaction that set it is
             // replayed next.
@@ -166,7 +171,7 @@ impl Tree {
             zxid,
             header.time,
             owner,
-            digest::content(&path, bytes, self.charset),
+            digest::content(path, bytes, self.charset),
         );
         let path: Arc<str> = path.into();
         let slot = self.attach(Node::new(path.clone(), data.as_deref(), stored_stat, acl), parent);

@@ -64,6 +64,10 @@ impl StateMachine for Tree {
         response
     }
 
+    fn set_response_awaited(&mut self, is_awaited: bool) {
+        self.is_response_awaited = is_awaited;
+    }
+
     fn skip(&mut self, position: Position) {
         assert!(position > self.applied, "skipped {position} after {}", self.applied);
         self.advance(position, None);

@@ -1,6 +1,6 @@
 //! Reads (Java: `FinalRequestProcessor`).
 
-use crate::nodes::NodeSlot;
+use crate::nodes::{NodeSlot, ROOT};
 use crate::path::name;
 use crate::{
     Access, Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp,
@@ -34,7 +34,11 @@ impl<'a> ReadableNode<'a> {
 
     /// The names of the node's children.
     pub fn children(self) -> impl Iterator<Item = &'a str> {
-        self.tree.nodes.children(self.slot).map(|child| name(&child.path))
+        let nodes = &self.tree.nodes;
+        let prefix_len = (self.slot != ROOT).then(|| nodes.get(self.slot).path.len() + 1);
+        nodes.children(self.slot).map(move |child| {
+            prefix_len.map_or_else(|| name(&child.path), |len| &child.path[len..])
+        })
     }
 
     /// Total length of those names, in constant time.

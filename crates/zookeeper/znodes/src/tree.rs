@@ -34,6 +34,8 @@ pub struct Tree {
     pub(crate) acls: Acls,
     /// See [`Tree::take_checked_entries`].
     pub(crate) checked_entries: Cell<usize>,
+    /// Whether a client of this server awaits the results of the next transaction.
+    pub(crate) is_response_awaited: bool,
     /// The placeholder for the ACLs that a fuzzy snapshot lacked, while replay may still supply
     /// them.
     pub(crate) pending_acl: Option<AclKey>,
@@ -116,6 +118,7 @@ impl Tree {
             nodes: Nodes::new(seed, root),
             acls: Acls::new(),
             checked_entries: Cell::new(0),
+            is_response_awaited: true,
             pending_acl: None,
             sessions: BTreeMap::new(),
             restored_sessions: RestoredSessions::default(),

@@ -82,6 +82,23 @@ fn replies_are_measured_before_they_are_built() {
 }
 
 #[test]
+fn multi_has_results_only_on_the_server_that_responds() {
+    for (is_awaited, results) in [(true, 2), (false, 0)] {
+        let mut harness = Harness::new();
+        let id = harness.client();
+        harness.tree.set_response_awaited(is_awaited);
+        for second in ["/missing/b", "/b"] {
+            let op = WriteOp::Multi(vec![create("/a", ""), create(second, "")]);
+            let write =
+                ClientWriteRequest { session: harness.session(id), cxid: 1, ids: vec![], op };
+            let response = harness.apply(write).1;
+            assert!(matches!(response, Ok(znodes::OpResponse::Multi(it)) if it.len() == results));
+            assert_eq!(harness.tree.stat("/a").is_some(), second == "/b");
+        }
+    }
+}
+
+#[test]
 fn write_does_not_overtake_reads_whose_replies_have_no_memory() {
     let long_name = format!("/wide/{}", "n".repeat(900_000));
     for read in [
