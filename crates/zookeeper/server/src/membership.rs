@@ -26,6 +26,9 @@ const CLOCK_EPOCHS_MARKER: &str = "\n#clock-epochs";
 const PENDING_MARKER: &str = "#pending\n";
 /// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
 const REPORTED_MAX: usize = 16;
+/// Maximum number of servers, of group members and of weights in a peer's membership. zoo.cfg has
+/// no more lines, and comparing memberships takes quadratic time.
+const REPORTED_SERVERS_MAX: usize = 2_000;
 
 /// The current membership and the previous ones, newest first.
 #[derive(Debug)]
@@ -352,13 +355,19 @@ impl Memberships {
         text.into()
     }
 
-    /// The inverse of `encode`. Returns an empty list if the text is invalid.
+    /// The inverse of `encode`. Returns an empty list if the text is invalid or too large.
     pub(crate) fn decode(text: &[u8]) -> Vec<Ensemble> {
+        let is_plausible = |Ensemble { servers, groups, weights, .. }: &Ensemble| {
+            let members = groups.values().map(Vec::len).sum();
+            !servers.is_empty()
+                && servers.len().max(members).max(weights.len()) <= REPORTED_SERVERS_MAX
+        };
+
         let text = std::str::from_utf8(text).unwrap_or_default();
         let memberships = text.split(PREVIOUS_MARKER).enumerate().map(|(index, membership)| {
             let membership =
                 if index == 0 { membership.to_owned() } else { membership.replace("\n#", "\n") };
-            membership.parse::<Ensemble>().ok().filter(|membership| !membership.servers.is_empty())
+            membership.parse::<Ensemble>().ok().filter(is_plausible)
         });
         memberships.take(REPORTED_MAX).collect::<Option<_>>().unwrap_or_default()
     }
@@ -465,6 +474,18 @@ mod tests {
             .collect::<String>()
             .parse()
             .unwrap()
+    }
+
+    #[test]
+    fn oversized_membership_of_a_peer_is_ignored() {
+        for (count, expected) in [(2_000, 1), (2_001, 0)] {
+            let ids: Vec<u64> = (1..=count).collect();
+            let members: Vec<String> = ids.iter().map(u64::to_string).collect();
+            let group = format!("server.1=a:1:2\ngroup.1={}", members.join(":"));
+            for text in [ensemble(&ids).to_string(), group] {
+                assert_eq!(Memberships::decode(text.as_bytes()).len(), expected);
+            }
+        }
     }
 
     #[test]

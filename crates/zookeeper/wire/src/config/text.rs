@@ -2,6 +2,7 @@
 
 use super::{BadLine, Ensemble, Server, ServerError};
 use consensus::NodeId;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -95,8 +96,14 @@ impl Ensemble {
         if !self.is_hierarchical() {
             return Ok(());
         }
+
+        let mut group_counts = BTreeMap::new();
+        for member in self.groups.values().flatten() {
+            *group_counts.entry(member).or_insert(0_usize) += 1;
+        }
+
         for (id, _) in self.servers.iter().filter(|(_, server)| !server.observer) {
-            match self.groups.values().flatten().filter(|&member| member == id).count() {
+            match group_counts.get(id).copied().unwrap_or(0) {
                 0 => return Err(EnsembleError::NoGroup(id.0)),
                 1 => {}
                 _ => return Err(EnsembleError::SeveralGroups(id.0)),
