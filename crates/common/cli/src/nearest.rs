@@ -26,17 +26,38 @@ pub fn nearest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<
     let length = input.chars().count();
     let distance_max = (length / 3).max(2);
     known
-        // The distance is at least the difference in length, and takes quadratic time to compute.
+        // The distance takes quadratic time to compute, so two lower bounds come first.
         .filter(|name| name.chars().count().abs_diff(length) <= distance_max)
+        .filter(|name| unmatched_characters(input, name) <= distance_max)
         .map(|name| (osa_distance(input, name), name))
         .min()
         .filter(|(edits, _)| *edits <= distance_max)
         .map(|(_, name)| name)
 }
 
+/// The number of characters that one name has and the other lacks, in any order. An edit removes at
+/// most one of them.
+fn unmatched_characters(first: &str, second: &str) -> usize {
+    let mut surplus = [0_isize; 64];
+    first.chars().for_each(|character| surplus[character as usize % 64] += 1);
+    second.chars().for_each(|character| surplus[character as usize % 64] -= 1);
+
+    let total: usize = surplus.iter().map(|count| count.unsigned_abs()).sum();
+    (total + surplus.iter().sum::<isize>().unsigned_abs()) / 2
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unmatched_characters_are_a_lower_bound_that_excludes_unrelated_names() {
+        let names = ["", "name", "nmae", "names", "n🔑me", "data-dir", "datadir", "ticktime"];
+        for (first, second) in names.iter().flat_map(|first| names.map(|second| (first, second))) {
+            assert!(unmatched_characters(first, second) <= osa_distance(first, second));
+        }
+        assert_eq!(unmatched_characters("ticktime", "data-dir"), 6);
+    }
 
     #[test]
     fn suggests_closest_name() {

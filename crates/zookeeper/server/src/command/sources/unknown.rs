@@ -4,6 +4,7 @@
 use super::super::keys::{self, JavaKeyLookup, PROMETHEUS_PROVIDER, ZooCfgKey};
 use super::{KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags};
 use cli::nearest::{nearest, no_effect_message};
+use std::sync::LazyLock;
 
 /// Keys that guides recommend, but that Java never reads: the name, the intended key, and the
 /// actual behavior.
@@ -72,13 +73,14 @@ impl UnreadSetting {
 
 pub(super) fn unknown_key(LocatedValue { key, value, location }: LocatedValue) -> UnreadSetting {
     let name = key.trim_start_matches("-D").trim_start_matches("zookeeper.");
+    let intended = suggest(name);
     let message = format!(
         "unknown key {}{} {}",
         key.escape_debug(),
         explanation(name),
-        no_effect_message(name, suggest(name))
+        no_effect_message(name, intended)
     );
-    UnreadSetting { location, value, message, risk: risk(name) }
+    UnreadSetting { location, value, message, risk: risk(name, intended) }
 }
 
 /// For a flag that sets no key. Returns `None` if the flag is meant for the JVM or a library.
@@ -103,7 +105,8 @@ pub(super) fn unknown_flag(flag: &SystemPropertyFlag) -> Option<UnreadSetting> {
         return None;
     }
 
-    let suggestion = suggest(name).map(|known| match keys::find(known).map(|key| key.lookup) {
+    let intended = suggest(name);
+    let suggestion = intended.map(|known| match keys::find(known).map(|key| key.lookup) {
         Some(JavaKeyLookup::File) => format!("{known} in zoo.cfg"),
         Some(JavaKeyLookup::Flags | JavaKeyLookup::EnsembleWideFlags) => format!("-D{known}"),
         _ => format!("-Dzookeeper.{known}"),
@@ -112,7 +115,7 @@ pub(super) fn unknown_flag(flag: &SystemPropertyFlag) -> Option<UnreadSetting> {
     Some(unread_flag(
         flag,
         format!("unknown flag -D{}{} {effect}", full_name.escape_debug(), explanation(name)),
-        risk(name),
+        risk(name, intended),
     ))
 }
 
@@ -130,12 +133,12 @@ fn unread_flag(flag: &SystemPropertyFlag, message: String, risk: Risk) -> Unread
     UnreadSetting { location: flag.location.clone(), value: flag.value.clone(), message, risk }
 }
 
-fn risk(name: &str) -> Risk {
+fn risk(name: &str, intended: Option<&str>) -> Risk {
     // Images and templates write these keys, and their warnings state the actual behavior.
     if GUIDE_KEYS.iter().any(|(key, ..)| *key == name) {
         return Risk::None;
     }
-    match suggest(name).and_then(keys::find) {
+    match intended.and_then(keys::find) {
         Some(key) if key.is_security() => Risk::Key(key),
         _ if keys::find(name).is_none() && has_prefix(&name.to_lowercase(), &SECURITY_PREFIXES) => {
             Risk::Unknown
@@ -199,6 +202,9 @@ fn explanation(name: &str) -> String {
 
 /// Finds the intended key for a misspelling, or for a name that lacks its prefix.
 fn suggest(name: &str) -> Option<&str> {
+    static LOWERCASE_KEYS: LazyLock<Vec<String>> =
+        LazyLock::new(|| keys::all().map(|key| key.name.to_lowercase()).collect());
+
     if let Some((_, intended, _)) = GUIDE_KEYS.iter().find(|(key, ..)| *key == name) {
         return *intended;
     }
@@ -206,9 +212,9 @@ fn suggest(name: &str) -> Option<&str> {
         return Some(name);
     }
     let lowercase = name.to_lowercase();
-    let known: Vec<String> = keys::all().map(|key| key.name.to_lowercase()).collect();
-    let known = || known.iter().map(String::as_str);
-    let found = known().find(|key| key.ends_with(&format!(".{lowercase}")));
+    let suffix = format!(".{lowercase}");
+    let known = || LOWERCASE_KEYS.iter().map(String::as_str);
+    let found = known().find(|key| key.ends_with(&suffix));
     let found =
         known().find(|key| *key == lowercase).or(found).or_else(|| nearest(&lowercase, known()))?;
     keys::all().map(|key| key.name).find(|key| key.eq_ignore_ascii_case(found))
