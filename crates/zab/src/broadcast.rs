@@ -204,6 +204,11 @@ impl Leader<'_> {
                 DropLearnerReason::ProtocolViolation { what: "unexpected PING" },
             );
         };
+        if last == pacing::APPLIED_REPORT {
+            learner.pacing = pacing::PacingRequest::decode(self.now, &touched);
+            return;
+        }
+
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
         learner.heartbeats.on_ping(last);
@@ -288,6 +293,7 @@ pub(crate) fn next_position(
         uncommitted < config.uncommitted_bytes_max as u64 && next.index <= config.epoch_entries_max;
     (has_capacity
         && !leading.transfer_stops_proposals()
-        && !pacing::waits_for_forwarder(leading, config, log, now))
+        && !pacing::waits_for_forwarder(leading, config, log, now)
+        && !pacing::waits_for_machine(leading, config, log, applied, now))
     .then_some(next)
 }

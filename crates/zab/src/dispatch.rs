@@ -6,7 +6,7 @@ use crate::heartbeat::HEARTBEAT_ZXID;
 use crate::role::RoleState;
 use crate::{
     Decision, DropLearnerReason, EPOCH_JUMP_MAX, EPOCH_MAX, Message, Notification, Packet, State,
-    Zab, catch_up, election, follow, heartbeat, leader_timers, read,
+    Zab, catch_up, election, follow, heartbeat, leader_timers, pacing, read,
 };
 use alloc::vec::Vec;
 use consensus::{
@@ -545,6 +545,7 @@ impl Zab {
         });
         if let RoleState::Following(following) = &mut self.role {
             following.release_local_reads(&mut self.out, self.applier.applied());
+            pacing::report_applied(following, &mut self.out, self.now, self.applier.applied());
         }
 
         self.report_role();

@@ -8,6 +8,7 @@ use crate::links::LearnerLinks;
 use crate::log::Log;
 use crate::master::{ObserverMaster, SyncRequester};
 use crate::outputs::Outputs;
+use crate::pacing::PacingRequest;
 use crate::suspicion::LeaderHealth;
 use crate::unleased::UnleasedServers;
 use crate::{Config, EPOCH_JUMP_MAX, EPOCH_MAX, LeaveReason, Packet};
@@ -28,6 +29,9 @@ pub(crate) struct Following {
     pub(crate) last_contact: Instant,
     /// Whether the leader sends heartbeats, and this server monitors them.
     pub(crate) has_heartbeats: bool,
+    /// Until when the leader should wait for the state machine; see `pacing`.
+    pub(crate) paced_until: Instant,
+    pub(crate) reported_pacing: PacingRequest,
     pub(crate) health: LeaderHealth,
     /// Whether the election port has shown, since `last_contact`, that the leader no longer leads.
     pub(crate) leader_seems_gone: bool,
@@ -122,6 +126,8 @@ impl Following {
             last_contact: now,
             stage: Stage::Connecting { retry_at },
             has_heartbeats: false,
+            paced_until: Instant::ZERO,
+            reported_pacing: PacingRequest::default(),
             health: LeaderHealth::Trusted,
             leader_seems_gone: false,
             attempts: 0,

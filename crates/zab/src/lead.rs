@@ -84,6 +84,8 @@ pub(crate) struct Leading {
     pub(crate) empty_write_at: Instant,
     /// Bytes committed since the last ping.
     pub(crate) bytes_since_ping: usize,
+    /// Until when proposals wait for the local state machine; see `pacing`.
+    pub(crate) paced_until: Instant,
 }
 
 /// A leader, with the parts that discovery and broadcast change. A handler that returns an error
@@ -135,6 +137,7 @@ impl Leading {
             probe_at: Instant::NEVER,
             empty_write_at: Instant::ZERO,
             bytes_since_ping: 0,
+            paced_until: Instant::ZERO,
         }
     }
 

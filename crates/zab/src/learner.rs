@@ -6,6 +6,7 @@ use crate::heartbeat::Heartbeats;
 use crate::links::LearnerLinks;
 use crate::log::Log;
 use crate::outputs::Outputs;
+use crate::pacing::PacingRequest;
 use crate::read::{PendingSync, ProbeProgress};
 use crate::role::RoleState;
 use crate::transfer::TransferProgress;
@@ -37,6 +38,7 @@ pub(crate) struct Learner {
     pub(crate) acked_bytes: u64,
     /// Cumulative log size at which the credit for forwarded writes runs out; see `pacing`.
     pub(crate) credit_until: u64,
+    pub(crate) pacing: PacingRequest,
     /// Sync requests that await a SYNC reply.
     pub(crate) syncs: VecDeque<PendingSync>,
     pub(crate) revalidations: Revalidations,
@@ -128,6 +130,7 @@ impl Learner {
             acked_at: Instant::NEVER,
             acked_bytes: 0,
             credit_until: 0,
+            pacing: PacingRequest::default(),
             syncs: VecDeque::new(),
             revalidations: Revalidations::default(),
             probe: ProbeProgress::default(),

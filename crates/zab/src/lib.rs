@@ -445,6 +445,19 @@ impl Zab {
         self.log.disk.backdate(self.ensemble.config.sync_timeout(), self.now);
     }
 
+    /// Reports that the driver delays the state machine. For two seconds from the last step, the
+    /// leader then proposes only as fast as this server applies. Takes effect at the next step.
+    ///
+    /// A Java leader ignores this, and an observer master does not pass it on.
+    pub fn pace_writes(&mut self) {
+        let until = self.now + pacing::PACING_TIME;
+        match &mut self.role {
+            RoleState::Leading(leading) => leading.paced_until = until,
+            RoleState::Following(following) => following.paced_until = until,
+            RoleState::Looking(_) => {}
+        }
+    }
+
     /// Supplies the metadata of an incoming message. Call it just before the step that delivers the
     /// message.
     pub fn receive_reconfig_info(&mut self, info: ReconfigInfo) {

@@ -203,8 +203,16 @@ impl Connection {
 
     /// The memory that closing the connection would free from watch events, unless others share it.
     pub(crate) fn unread_event_bytes(&self) -> usize {
-        let copied = self.event_bytes.min(self.output.len() + self.backlog.buffered_bytes());
-        copied + self.backlog.cursor_bytes + self.backlog.batch_bytes
+        self.copied_event_bytes() + self.backlog.retained_bytes()
+    }
+
+    /// The part of [`Self::unsent_bytes`] that is watch events.
+    pub(crate) fn unsent_event_bytes(&self) -> usize {
+        self.copied_event_bytes() + self.backlog.event_bytes
+    }
+
+    fn copied_event_bytes(&self) -> usize {
+        self.event_bytes.min(self.output.len() + self.backlog.buffered_bytes())
     }
 
     pub(crate) fn discard_output(&mut self) {
@@ -221,6 +229,11 @@ impl Backlog {
     /// The memory that the backlog holds, without the shared batches.
     pub(crate) fn held_bytes(&self) -> usize {
         self.buffered_bytes() + self.cursor_bytes
+    }
+
+    /// The memory of the cursors and their batches.
+    pub(crate) fn retained_bytes(&self) -> usize {
+        self.cursor_bytes + self.batch_bytes
     }
 
     fn buffered_bytes(&self) -> usize {
@@ -409,10 +422,12 @@ impl RetainedMemory {
         self.0.borrow().bytes
     }
 
+    /// The total size of all backlogs if each had all retained events.
+    pub(crate) fn unsent_bytes_max(&self) -> usize {
+        self.bytes().saturating_mul(self.0.borrow().backlogs)
+    }
+
     /// The size of the chunks with which all backlogs together take about `total_bytes`.
-    ///
-    /// A connection sends about one chunk per iteration. If that is less than an iteration's events,
-    /// a watcher falls behind however fast it reads.
     pub(crate) fn chunk_bytes(&self, total_bytes: usize) -> usize {
         let chunks = CHUNKS_IN_TRANSIT * self.0.borrow().backlogs.max(1);
         (total_bytes / chunks).clamp(CHUNK_BYTES_MIN, STEP_BUDGET_BYTES)

@@ -4,7 +4,7 @@
 //! Each part owns its invariants and borrows only what it needs. Only a step that spans several
 //! parts is a method of
 //! [`Connections`]: here and in `handshake`, `request`, `overtake`, `disconnect`, `iteration`, `leadership`,
-//! `memory` and `send`.
+//! `memory`, `pacing` and `send`.
 
 use crate::VirtualNodes;
 use crate::audit::{AuditTrail, authenticated_users};
@@ -17,6 +17,7 @@ use crate::hold::ElectionHold;
 use crate::iteration::IterationOutput;
 use crate::lease::Confirmations;
 use crate::open_sockets::OpenSockets;
+use crate::pacing::WritePacing;
 use crate::publisher::Publisher;
 use crate::reply::Responder;
 use crate::session::Sessions;
@@ -76,6 +77,7 @@ pub struct Connections {
     pub(crate) sessions: Sessions,
     pub(crate) submissions: Submissions,
     pub(crate) watches: WatchTable,
+    pub(crate) pacing: WritePacing,
     pub(crate) hold: ElectionHold,
     pub(crate) confirmations: Confirmations,
     /// `None`: connections have no relays.
@@ -136,6 +138,7 @@ impl Connections {
                 settings.window_bytes,
             ),
             watches: WatchTable::default(),
+            pacing: WritePacing::default(),
             hold: ElectionHold::default(),
             confirmations: Confirmations::NONE,
             publisher: None,

@@ -179,7 +179,9 @@ impl Connections {
     /// Whether no results have been buffered and no entries deferred since the last iteration
     /// ended.
     pub fn is_iteration_finished(&self) -> bool {
-        self.outputs.is_empty() && !self.submissions.overtaking.has_deferred()
+        self.outputs.is_empty()
+            && (self.submissions.overtaking.deferred().is_empty()
+                || self.pacing.has_waiting_entries())
     }
 
     /// Sends all results of the iteration to the clients, then serves the queued reads from the
@@ -233,7 +235,7 @@ impl Connections {
             }
         });
 
-        self.submissions.queued.entries.append(&mut self.submissions.overtaking.take_deferred());
+        self.pace_entries(view);
     }
 
     /// Runs `work`, which may read the current server state. No results may be buffered.

@@ -26,7 +26,7 @@ impl Connections {
     /// When to call [`Connections::on_timeout`]. It moves earlier only in an iteration, or together
     /// with a request for one.
     pub fn deadline(&self) -> Instant {
-        self.confirmations.check_at().min(self.hold.deadline())
+        self.confirmations.check_at().min(self.hold.deadline()).min(self.pacing.deadline())
     }
 
     /// Confirms the sessions, and closes the connections that have waited too long. Call this

@@ -30,7 +30,8 @@
 //!
 //! Removing watches, restoring them and writing long listings for operators run in steps, so that
 //! other clients are served in between. A transaction is never split: closing a session deletes all
-//! its ephemeral nodes at once. Its watch events are then streamed (`backlog`).
+//! its ephemeral nodes at once. Its watch events are then streamed (`backlog`), and later
+//! writes wait for the watchers that read them (`pacing`).
 
 #![no_std]
 #![forbid(unsafe_code)]
@@ -66,6 +67,7 @@ mod namespaces;
 mod open_sockets;
 mod order;
 mod overtake;
+mod pacing;
 mod published_nodes;
 mod publisher;
 mod read;

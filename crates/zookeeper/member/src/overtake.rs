@@ -48,7 +48,7 @@ pub(crate) struct OvertakingWrites {
     /// By session and cxid.
     writes: BTreeMap<(i64, i32), OvertakingWrite>,
     reserved_bytes: usize,
-    /// Begins with an overtaking write.
+    /// Begins with an overtaking write, unless the entries [wait for watchers](crate::pacing).
     deferred: Vec<Entry>,
 }
 
@@ -61,10 +61,11 @@ pub(crate) struct OvertakingWrite {
 }
 
 impl Connections {
-    /// Removes the committed entries that must wait for a read. They return with the queued
-    /// requests.
+    /// Removes the committed entries that must wait for a read, or for watchers. They return with
+    /// the queued requests.
     pub fn defer_entries(&mut self, entries: &mut Vec<Entry>) {
-        self.submissions.overtaking.defer(&self.table, entries);
+        let admitted = self.pacing.admitted(entries);
+        self.submissions.overtaking.defer(&self.table, entries, admitted);
     }
 
     /// Serves the requests that the deferred entries wait for, as far as the step's budget allows.
@@ -179,8 +180,8 @@ impl OvertakingWrites {
             self.writes.remove(&write_id).map_or(0, |write| write.reserved_bytes);
     }
 
-    pub(crate) fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
+    pub(crate) fn deferred(&self) -> &[Entry] {
+        &self.deferred
     }
 
     /// Takes the entries for the next iteration.
@@ -188,15 +189,16 @@ impl OvertakingWrites {
         core::mem::take(&mut self.deferred)
     }
 
-    /// Takes the entries that must wait for the next iteration. The protocol delivers no others
-    /// meanwhile.
-    fn defer(&mut self, table: &ConnectionTable, entries: &mut Vec<Entry>) {
-        if self.writes.is_empty() {
+    /// Takes the entries that must wait for a later iteration, and leaves at most `admitted`. The
+    /// protocol delivers no others meanwhile.
+    fn defer(&mut self, table: &ConnectionTable, entries: &mut Vec<Entry>, admitted: usize) {
+        if self.writes.is_empty() && admitted == entries.len() {
             return;
         }
         let must_wait =
             |entry: &Entry| self.find(entry).is_some_and(|write| write.follows_request(table));
-        if let Some(first) = entries.iter().position(must_wait) {
+        let first = entries[..admitted].iter().position(must_wait).unwrap_or(admitted);
+        if first < entries.len() {
             self.deferred = entries.split_off(first);
         }
     }

@@ -48,6 +48,8 @@ pub trait ReplicaIo {
     fn respond(&mut self);
     /// Tells the protocol that a leadership transfer may proceed.
     fn report_drained(&mut self);
+    /// Calls [`zab::Zab::pace_writes`].
+    fn pace_writes(&mut self);
 }
 
 /// The first half of an iteration: applies the inputs. No client input may be handled before
@@ -66,6 +68,9 @@ pub fn finish<Io: ReplicaIo>(io: &mut Io) {
     io.respond();
     if io.update_connections(Connections::take_transfer_drained) {
         io.report_drained();
+    }
+    if io.update_connections(Connections::take_write_pause) {
+        io.pace_writes();
     }
 }
 

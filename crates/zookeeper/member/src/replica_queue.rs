@@ -16,7 +16,8 @@ pub struct QueuedReplicaRequests {
     pub(crate) queries: Vec<(RequestToken, Query)>,
     /// Messages for the leader, which may be this server. Dropped if there is no leader.
     pub(crate) notes: Vec<SessionMessage>,
-    /// Committed entries that have [waited for a read](crate::overtake).
+    /// Committed entries that have [waited for a read](crate::overtake), or
+    /// [for watchers](crate::pacing).
     pub(crate) entries: Vec<Entry>,
 }
 

@@ -11,6 +11,7 @@ mod local;
 mod logins;
 mod overload;
 mod overtaking;
+mod pacing;
 mod reconnects;
 mod relays;
 mod requests;
@@ -60,6 +61,7 @@ struct Harness {
     tree: Tree,
     now: Instant,
     epoch: u64,
+    unapplied_entries: usize,
     role: Role,
     leader_epoch_start: Position,
     has_legacy_leader: bool,
@@ -106,6 +108,7 @@ impl Harness {
             tree,
             now: Instant::from_nanos(1),
             epoch: 1,
+            unapplied_entries: 0,
             role: Role::Leader,
             leader_epoch_start: Position::ZERO,
             has_legacy_leader: false,
@@ -130,6 +133,7 @@ impl Harness {
             zxid_max: zxid,
             leader_epoch_start: self.leader_epoch_start,
             epoch: self.epoch,
+            unapplied_entries: self.unapplied_entries,
             role: self.role,
             now: self.now,
             serving: self.serving,
@@ -264,8 +268,12 @@ impl Harness {
             if !entries.is_empty() {
                 break;
             }
+            if self.connections.pacing.has_waiting_entries() {
+                self.now = self.connections.pacing.deadline();
+            }
             self.finish_iteration();
             self.connections.submissions.queued.entries.clear();
+            self.connections.submissions.overtaking.take_deferred();
         }
 
         self.connections.submissions.window.on_committed(core::slice::from_ref(&entry), self.now);

@@ -15,6 +15,8 @@ pub struct ServerView<'a> {
     /// Start of the epoch that this server leads, or zero.
     pub(crate) leader_epoch_start: Position,
     pub(crate) epoch: u64,
+    /// Number of committed entries that the tree lacks. It is approximate across epochs.
+    pub(crate) unapplied_entries: usize,
     /// An observer's role names its master, if it has one.
     pub(crate) role: Role,
     pub(crate) now: Instant,
@@ -46,6 +48,7 @@ impl<'a> ServerView<'a> {
             zxid_max: reported.max(Position::new(epoch, 0)).zxid() as i64,
             leader_epoch_start: leader_epoch_start(status, standalone, serving),
             epoch: status.epoch,
+            unapplied_entries: status.committed.index.saturating_sub(status.applied.index) as usize,
             role: status.role,
             now,
             serving,

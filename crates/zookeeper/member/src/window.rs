@@ -141,6 +141,14 @@ impl RequestWindow {
         }
     }
 
+    /// Minimizes the pipelines while entries [wait for watchers](crate::pacing). That time says
+    /// nothing about the ensemble's throughput.
+    pub(crate) fn on_pause(&mut self, now: Instant) {
+        self.timed_write = None;
+        self.pipeline_bytes = Some(0);
+        self.contended_until = now + CONTENTION_TIME;
+    }
+
     /// Notices whether several sessions write, through any server.
     pub(crate) fn on_committed(&mut self, entries: &[Entry], now: Instant) {
         for (session, _) in entries.iter().filter_map(|entry| txn::origin_of(&entry.data)) {

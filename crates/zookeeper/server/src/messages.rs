@@ -46,6 +46,8 @@ pub(crate) enum MessageFromReplica {
     Command(ProtocolCommand),
     /// No client has a pending write, and no more are admitted.
     ClientsDrained,
+    /// Committed entries wait for watchers.
+    PaceWrites,
     /// Transfer leadership to this server, on an operator's request.
     AcquireLeadership,
     /// Replace all of this leader's data with an uploaded snapshot. `membership_version` is the

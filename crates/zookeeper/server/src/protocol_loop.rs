@@ -448,6 +448,10 @@ impl ProtocolIo for ZooKeeperProtocolIo {
                 self.protocol.consensus_mut().on_clients_drained();
                 self.handle(Input::Timeout);
             }
+            MessageFromReplica::PaceWrites => {
+                self.protocol.consensus_mut().pace_writes();
+                self.handle(Input::Timeout);
+            }
             MessageFromReplica::AcquireLeadership => self.request_leadership(),
             MessageFromReplica::Restore { restore, membership_version } => {
                 self.restore.request(*restore, membership_version);

@@ -474,4 +474,8 @@ impl ReplicaIo for ReplicaLoop {
     fn report_drained(&mut self) {
         self.send_to_protocol(MessageFromReplica::ClientsDrained);
     }
+
+    fn pace_writes(&mut self) {
+        self.send_to_protocol(MessageFromReplica::PaceWrites);
+    }
 }

@@ -122,6 +122,10 @@ impl ReplicaIo for SimReplicaIo<'_> {
         self.world.with_view(self.member, Connections::finish_iteration);
     }
 
+    fn pace_writes(&mut self) {
+        self.world.process(self.member).protocol.consensus_mut().core_mut().pace_writes();
+    }
+
     fn report_drained(&mut self) {
         let incarnation = self.world.members[self.member].incarnation;
         self.world.send_to_port(
