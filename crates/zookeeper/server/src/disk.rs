@@ -25,4 +25,4 @@ pub(crate) use log::LogCommand;
 pub(crate) use restore::TreeFactory;
 pub(crate) use rewrites::RewriteQueue;
 pub(crate) use transfer::{ReceivedSnapshot, SnapshotTransfers};
-pub(crate) use upload::{UploadedSnapshotImporter, UploadedTree};
+pub(crate) use upload::{UploadError, UploadedSnapshotImporter, UploadedTree};

@@ -79,6 +79,22 @@ fn invalid_snapshot_is_rejected_without_side_effects() {
 }
 
 #[test]
+fn restore_is_rejected_when_memory_runs_out() {
+    let server = Standalone::start(|config| config.memory_limit.bytes = Some(2 << 20));
+    let mut client = open_session(server.clients);
+    let header = "ZKSN\0\0\0\x02 and the beginning of a snapshot";
+    let response = admin_request(&server, "POST", "restore", DIGEST_AUTH_HEADER, header);
+    assert!(
+        response.starts_with("HTTP/1.1 413") && response.contains("memory limit of 2 MiB"),
+        "{response}"
+    );
+
+    let delete = WriteOp::Delete { path: "/nothing".to_owned(), version: -1 };
+    client.send(&[RequestWithHeader::write(1, delete)]).expect("send request");
+    client.frame().expect("client is still connected");
+}
+
+#[test]
 fn backup_commands_are_rate_limited_and_can_be_disabled() {
     let server = Standalone::start(|config| config.admin_restore = false);
     let request_snapshot =

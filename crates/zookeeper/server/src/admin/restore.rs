@@ -2,8 +2,8 @@
 //! See `zookeeper_member::restore` for the safety argument.
 
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
-use crate::disk::UploadedTree;
 use crate::disk::origin::next_epoch_floor;
+use crate::disk::{UploadError, UploadedTree};
 use crate::messages::{AdminRequest, PreparedRestore};
 use crate::replica_state::ReplicaThreadState;
 use bytes::Bytes;
@@ -120,7 +120,10 @@ async fn receive(
         spawn_blocking(move || drop(upload));
         return Err(rejection);
     }
-    upload.map_err(internal_error)
+    upload.map_err(|error| match error {
+        UploadError::OutOfMemory(_) => (StatusCode::PAYLOAD_TOO_LARGE, error.to_string()),
+        error => internal_error(error),
+    })
 }
 
 /// The maximum upload size and the source of that limit. A full disk would stop the server.

@@ -46,13 +46,21 @@ impl TreeFactory {
 
     /// Loads a tree from a snapshot file.
     pub(crate) fn read(&self, reader: SnapshotReader) -> Result<Tree, FatalError> {
-        self.read_unmodified(reader).map(|tree| self.with_config_node(tree))
+        self.read_unmodified(reader, || true).map(|tree| self.with_config_node(tree))
     }
 
-    /// Loads a tree with the file's own `/zookeeper/config`.
-    pub(super) fn read_unmodified(&self, mut reader: SnapshotReader) -> Result<Tree, FatalError> {
+    /// Loads a tree with the file's own `/zookeeper/config`. Fails unless `may_continue` admits each
+    /// chunk.
+    pub(super) fn read_unmodified(
+        &self,
+        mut reader: SnapshotReader,
+        mut may_continue: impl FnMut() -> bool,
+    ) -> Result<Tree, FatalError> {
         let mut read_error = None;
         let mut chunks = std::iter::from_fn(|| {
+            if !may_continue() {
+                return None;
+            }
             reader.next_chunk().unwrap_or_else(|error| {
                 read_error = Some(error);
                 None

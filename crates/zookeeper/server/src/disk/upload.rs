@@ -5,6 +5,8 @@ use super::{ReceivedSnapshot, TreeFactory};
 use crate::engine::Tree;
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
+use runtime::memory_limit::MemoryLimit;
+use runtime::process_usage::ProcessUsage;
 use storage::DiskError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -20,6 +22,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(crate) struct UploadedSnapshotImporter {
     snapshots: Snapshots,
     factory: TreeFactory,
+    memory_limit: MemoryLimit,
 }
 
 /// The tree read from a complete upload.
@@ -48,11 +51,21 @@ pub(crate) enum UploadError {
          first"
     )]
     TtlNode(String),
+    #[error(
+        "the snapshot does not fit in the memory limit of {} MiB beside the current tree: raise the \
+         limit on every server, or use `quorate zk snapshot restore --data-dir`",
+        .0 >> 20
+    )]
+    OutOfMemory(usize),
 }
 
 impl UploadedSnapshotImporter {
-    pub(crate) fn new(snapshots: Snapshots, factory: TreeFactory) -> UploadedSnapshotImporter {
-        UploadedSnapshotImporter { snapshots, factory }
+    pub(crate) fn new(
+        snapshots: Snapshots,
+        factory: TreeFactory,
+        memory_limit: MemoryLimit,
+    ) -> UploadedSnapshotImporter {
+        UploadedSnapshotImporter { snapshots, factory, memory_limit }
     }
 
     /// Spools `chunks` to a temporary file, then loads and validates it.
@@ -62,9 +75,10 @@ impl UploadedSnapshotImporter {
     ) -> JoinHandle<Result<UploadedTree, UploadError>> {
         let snapshots = self.snapshots.clone();
         let factory = self.factory.clone();
+        let memory_limit = self.memory_limit;
         spawn_blocking(move || {
             let mut file = snapshots.upload()?;
-            let tree = read(&mut file, chunks, &factory);
+            let tree = read(&mut file, chunks, &factory, memory_limit);
             file.discard()?;
             validate(tree?)
         })
@@ -93,15 +107,31 @@ fn read(
     file: &mut UploadedSnapshot,
     mut chunks: mpsc::Receiver<Bytes>,
     factory: &TreeFactory,
+    memory_limit: MemoryLimit,
 ) -> Result<Tree, UploadError> {
     while let Some(chunk) = chunks.blocking_recv() {
         file.write(&chunk)?;
     }
-    let reader = file.read()?;
+
+    let mut exhausted_limit = None;
+    let tree = factory.read_unmodified(file.read()?, || {
+        exhausted_limit = exhausted_limit.or_else(|| memory_limit.bytes.filter(|&it| is_near(it)));
+        exhausted_limit.is_none()
+    });
+    if let Some(limit) = exhausted_limit {
+        return Err(UploadError::OutOfMemory(limit));
+    }
+
     // The temporary file name means nothing to the operator.
-    factory.read_unmodified(reader).map_err(|error| {
+    tree.map_err(|error| {
         UploadError::Invalid(error.to_string().replace(&file.name(), "the snapshot"))
     })
+}
+
+/// Whether the process has less than an eighth of its memory left. The size of a file says little
+/// about that of its tree, so this is measured while the tree grows.
+fn is_near(limit_bytes: usize) -> bool {
+    ProcessUsage::read().is_some_and(|usage| usage.resident_bytes as usize > limit_bytes / 8 * 7)
 }
 
 /// Rejects a tree that this server could not serve or restart from.

@@ -405,7 +405,7 @@ fn assemble(
         clock,
         replica,
         status.clone(),
-        UploadedSnapshotImporter::new(snapshots.clone(), factory.clone()),
+        UploadedSnapshotImporter::new(snapshots.clone(), factory.clone(), config.memory_limit),
     );
 
     let (disk_events, disk) = mpsc::unbounded_channel();
