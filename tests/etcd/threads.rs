@@ -27,22 +27,18 @@ fn run_kubernetes_bench(total: u64, arguments: &[&str]) -> Value {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn threads_flag_sets_thread_layout() {
-    for (threads, replica_threads, client_threads) in [(1, 0, 0), (2, 1, 1), (4, 1, 3)] {
+fn threads_flag_sets_the_number_of_helpers() {
+    for (threads, helpers) in [(1, 0), (2, 2), (4, 4)] {
         let cluster =
             Cluster::start_with(&[Kind::Quorate], &[&format!("--threads={threads}")], &[]);
         run_kubernetes_bench(200, &["--objects=24", "--endpoints", &cluster.endpoints()[0]]);
         let tasks = fs::read_dir(format!("/proc/{}/task", cluster.members[0].pid()))
             .expect("list threads")
             .flatten();
-        let names: std::collections::BTreeSet<String> =
+        let names: Vec<String> =
             tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok()).collect();
-        let count = |part| names.iter().filter(|name| name.contains(part)).count();
-        assert_eq!(
-            (count("-replica"), count("-clients-")),
-            (replica_threads, client_threads),
-            "{names:?}"
-        );
+        let count = names.iter().filter(|name| name.contains("-helper-")).count();
+        assert_eq!(count, helpers, "{names:?}");
     }
 }
 

@@ -1,5 +1,5 @@
-//! ZooKeeper servers with dedicated client threads. After a node's first read, later reads are
-//! served on those threads.
+//! ZooKeeper servers with several threads. After a node's first read, later reads are served by
+//! the sockets' tasks, on any thread.
 
 use crate::support::certificates::secure_client_port;
 use crate::support::zookeeper::client::{
@@ -64,8 +64,8 @@ fn replies_are_ordered_and_reflect_own_writes() {
         .flatten();
     let names: Vec<String> =
         threads.flat_map(|thread| fs::read_to_string(thread.path().join("comm"))).collect();
-    assert!(names.iter().any(|name| name.starts_with("zk-clients-")), "{names:?}");
-    assert!(names.iter().any(|name| name.trim() == "zk-protocol"), "{names:?}");
+    let helpers = names.iter().filter(|name| name.starts_with("zk-helper-")).count();
+    assert_eq!(helpers, 3, "{names:?}");
 }
 
 /// A follower's writes pass through the leader's tree, but its syncs do not. A Java follower

@@ -1,8 +1,7 @@
 //! Measures how a single server's read throughput scales with cores.
 //!
 //! The server is pinned to the first cores, with one thread per core. The load generators use the
-//! remaining cores or share the server's. The main thread's work cannot be parallelized, so its
-//! share of CPU time is the serial fraction in Amdahl's law.
+//! remaining cores or share the server's.
 
 mod replay;
 mod socket;
@@ -25,7 +24,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 const ROUND_DURATION: Duration = Duration::from_secs(1);
-/// Connections per client-serving thread.
+/// Connections per server thread.
 const CONNECTIONS_PER_THREAD: usize = 4;
 
 const INTRO: &str = "# Multi-core scaling\n\nThis measures the read throughput of a single Quorate server pinned \
@@ -35,12 +34,9 @@ const INTRO: &str = "# Multi-core scaling\n\nThis measures the read throughput o
      remaining cores, or share the server's. A server on all cores must share, so the single-core\n\
      baseline is measured both ways. Speed-ups compare runs of the same round, because machine \
      speed varies.\n\n- If CPU time per request falls, that accounts for part of the speed-up, \
-     rather than the added cores.\n- With as many generators as serving threads, each generator \
-     feeds one thread, which is the best case for the server.\n- With TLS, generators also decrypt \
+     rather than the added cores.\n- With TLS, generators also decrypt \
      responses, and leave less of a shared core to the server.\n- The last row runs an independent \
-     server on each core, and shows how well the hardware scales.\n- With three or more threads, \
-     the main thread serves no clients. Its share of CPU time is then the serial fraction, whose\n\
-     reciprocal is the maximum speed-up by Amdahl's law.\n- A thread sleeps when it is idle or \
+     server on each core, and shows how well the hardware scales.\n- A thread sleeps when it is idle or \
      blocked on a lock. Shorter waits, including cache-line contention, appear as CPU time.\n";
 
 /// The title of each table, its server, and whether clients use TLS.
@@ -74,27 +70,18 @@ struct Round {
 
 impl Round {
     fn into_values(self) -> Vec<f64> {
-        let ThreadUsage { nanoseconds, serial_nanoseconds, sleeps } = self.server;
-        vec![
-            self.requests,
-            self.rate,
-            nanoseconds,
-            serial_nanoseconds,
-            sleeps,
-            self.generator_nanoseconds,
-        ]
+        let ThreadUsage { nanoseconds, sleeps } = self.server;
+        vec![self.requests, self.rate, nanoseconds, sleeps, self.generator_nanoseconds]
     }
 
     fn from_values(values: &[f64]) -> Option<Round> {
-        let &[requests, rate, nanoseconds, serial_nanoseconds, sleeps, generator_nanoseconds] =
-            values
-        else {
+        let &[requests, rate, nanoseconds, sleeps, generator_nanoseconds] = values else {
             return None;
         };
         Some(Round {
             requests,
             rate,
-            server: ThreadUsage { nanoseconds, serial_nanoseconds, sleeps },
+            server: ThreadUsage { nanoseconds, sleeps },
             generator_nanoseconds,
         })
     }
@@ -104,8 +91,6 @@ impl Round {
 #[derive(Clone, Default)]
 struct ThreadUsage {
     nanoseconds: f64,
-    /// CPU time of the threads without `-clients-` in their name.
-    serial_nanoseconds: f64,
     sleeps: f64,
 }
 
@@ -128,9 +113,9 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
         let _ = write!(
             text,
             "\n## {title}\n\n| cores | threads | generators | requests per second | speed-up over \
-             one core | per round | over one shared core | server CPU per request, µs | main \
-             thread share, % | sleeps per 1000 requests | generator CPU per request, µs |\n\
-             |---:|---:|---|---:|---:|---|---:|---:|---:|---:|---:|\n"
+             one core | per round | over one shared core | server CPU per request, µs | \
+             sleeps per 1000 requests | generator CPU per request, µs |\n\
+             |---:|---:|---|---:|---:|---|---:|---:|---:|---:|\n"
         );
         let mut measured = vec![Vec::new(); rows.len()];
         for round in 1..=ROUNDS {
@@ -154,7 +139,7 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
                 vs_dedicated.iter().map(|ratio| format!("{ratio:.2}")).collect();
             let _ = writeln!(
                 text,
-                "| {} | {} | {} | {:.0} | {:.2} | {} | {:.2} | {:.2} | {:.1} | {:.2} | {:.2} |",
+                "| {} | {} | {} | {:.0} | {:.2} | {} | {:.2} | {:.2} | {:.2} | {:.2} |",
                 servers * cores,
                 if servers > 1 {
                     format!("{servers} servers with {threads}")
@@ -167,8 +152,6 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
                 per_round.join(", "),
                 median(&vs_shared, |&ratio| ratio),
                 median(rounds, |round| round.server.nanoseconds / 1e3 / round.requests),
-                median(rounds, |round| 100.0 * round.server.serial_nanoseconds
-                    / round.server.nanoseconds),
                 median(rounds, |round| 1e3 * round.server.sleeps / round.requests),
                 median(rounds, |round| round.generator_nanoseconds / 1e3 / round.requests),
             );
@@ -196,7 +179,6 @@ fn run(
     let dir = std::env::temp_dir().join(format!("quorate-cores-{}", std::process::id()));
     // A failed attempt leaves its data behind.
     let _ = fs::remove_dir_all(&dir);
-    let serving = if threads < 3 { threads } else { threads - 1 };
     let mut servers = Vec::new();
     let mut loads = Vec::new();
     for number in 0..count {
@@ -213,13 +195,12 @@ fn run(
             )
         };
         let generator_cores = if is_shared { server_cores } else { cores..total_cores };
-        // Assign round-robin, as the server does with its threads.
         let mut shares: Vec<_> = generator_cores
             .clone()
-            .take(CONNECTIONS_PER_THREAD * serving)
+            .take(CONNECTIONS_PER_THREAD * threads)
             .map(|_| Vec::new())
             .collect();
-        for number in 0..CONNECTIONS_PER_THREAD * serving {
+        for number in 0..CONNECTIONS_PER_THREAD * threads {
             shares[number % generator_cores.len()].push(open(number)?);
         }
         servers.push(server);
@@ -245,7 +226,6 @@ fn run(
         generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     let server = ThreadUsage {
         nanoseconds: after.nanoseconds - before.nanoseconds,
-        serial_nanoseconds: after.serial_nanoseconds - before.serial_nanoseconds,
         sleeps: after.sleeps - before.sleeps,
     };
     Ok(Round { requests, rate: requests / seconds, server, generator_nanoseconds })
@@ -329,11 +309,7 @@ fn usage(servers: &[MemberProcess]) -> std::io::Result<ThreadUsage> {
     let processes = pids.map(|pid| fs::read_dir(format!("/proc/{pid}/task")));
     for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
-        let cpu_time = nanoseconds(&thread)?;
-        usage.nanoseconds += cpu_time;
-        if !fs::read_to_string(thread.join("comm"))?.contains("-clients-") {
-            usage.serial_nanoseconds += cpu_time;
-        }
+        usage.nanoseconds += nanoseconds(&thread)?;
         let status = fs::read_to_string(thread.join("status"))?;
         usage.sleeps += first_number(
             status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:")),

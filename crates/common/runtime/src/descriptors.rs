@@ -32,12 +32,6 @@ impl ClientDescriptors {
     pub fn admit(&self, socket: &impl AsRawFd) -> bool {
         number(socket) < self.ceiling
     }
-
-    /// Whether descriptors were so plentiful when `socket` was accepted that a further thread may
-    /// take some.
-    pub(crate) fn are_plentiful(&self, socket: &impl AsRawFd) -> bool {
-        number(socket) < self.ceiling / 2
-    }
 }
 
 /// Explains a rejection.

@@ -1,5 +1,5 @@
 //! Runtime support for a member: clocks, disk threads, the journal queue, slow-startup logging,
-//! panic detection, client and event loop threads, process metrics, disk space, peer sockets, and
+//! panic detection, the server's threads, process metrics, disk space, peer sockets, and
 //! simulated network partitions.
 //!
 //! The feature `servers` adds what only the etcd and ZooKeeper servers need, such as the status
@@ -33,11 +33,10 @@ pub mod peers_file;
 pub mod process_usage;
 pub mod protocol_queues;
 pub mod replica_queue;
-pub mod runtime_thread;
 #[cfg(feature = "servers")]
 pub mod scrub;
-pub mod second_loop;
 pub mod send_progress;
+pub mod serial_cell;
 pub mod shutdown;
 pub mod space;
 #[cfg(feature = "servers")]

@@ -1,8 +1,8 @@
 //! The queue from the replica loop to the protocol loop.
 //!
 //! Every batch of entries ends with a report that it was applied. Under light load nothing waits
-//! for that report, and waking the protocol's thread costs more than applying the entries did. The
-//! report is then deferred until the thread wakes anyway.
+//! for that report, and waking the protocol loop costs more than applying the entries did. The
+//! report is then deferred until that loop wakes anyway.
 
 use crate::task::BATCH_MAX;
 use std::collections::VecDeque;

@@ -26,7 +26,7 @@ pub fn spawn(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> 
     spawn_boxed(Box::pin(task))
 }
 
-fn spawn_boxed(task: Task) -> JoinHandle<()> {
+pub(crate) fn spawn_boxed(task: Task) -> JoinHandle<()> {
     tokio::spawn(task)
 }
 

@@ -5,9 +5,9 @@
 //! buffered data if the caller does not write again.
 
 use super::session::{Session, Transport};
-use std::cell::{Cell, RefCell};
 use std::io::{IoSlice, Result};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::ReadBuf;
@@ -21,12 +21,12 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A TCP socket and its TLS session.
 pub struct EncryptedSocket {
     socket: Arc<TcpStream>,
-    session: RefCell<Session>,
+    session: Mutex<Session>,
     /// The session may hold input that the socket no longer signals.
-    may_have_input: Cell<bool>,
+    may_have_input: AtomicBool,
     /// Wakes the task that runs `flush_loop`.
     wake: Notify,
-    state: Cell<ShutdownState>,
+    state: Mutex<ShutdownState>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,10 +44,10 @@ impl EncryptedSocket {
         session.attach(Transport::Tcp(socket.clone()));
         EncryptedSocket {
             socket,
-            session: RefCell::new(session),
-            may_have_input: Cell::new(true),
+            session: Mutex::new(session),
+            may_have_input: AtomicBool::new(true),
             wake: Notify::new(),
-            state: Cell::new(ShutdownState::Open),
+            state: Mutex::new(ShutdownState::Open),
         }
     }
 
@@ -59,15 +59,15 @@ impl EncryptedSocket {
     /// Starts a new record for every frame that is written from now on. A frame starts with its
     /// length, as a big-endian `u32`. The records of one write are still sent in one system call.
     pub fn align_records_with_frames(&self) {
-        self.session.borrow_mut().align_records_with_frames();
+        lock(&self.session).align_records_with_frames();
     }
 
     /// Reads available plaintext without blocking.
     pub fn try_read(&self, buffer: &mut [u8]) -> Result<usize> {
-        let mut session = self.session.borrow_mut();
+        let mut session = lock(&self.session);
         let mut buffer = ReadBuf::new(buffer);
         let is_drained = session.read(&mut buffer);
-        self.may_have_input.set(matches!(is_drained, Ok(false)));
+        self.may_have_input.store(matches!(is_drained, Ok(false)), Ordering::Relaxed);
         if session.has_unsent() {
             self.wake.notify_one();
         }
@@ -76,7 +76,7 @@ impl EncryptedSocket {
 
     /// Writes as much as possible without blocking.
     pub fn try_write_vectored(&self, slices: &[IoSlice<'_>]) -> Result<usize> {
-        let mut session = self.session.borrow_mut();
+        let mut session = lock(&self.session);
         let written = session.write(slices)?;
         if session.has_unsent() {
             self.wake.notify_one();
@@ -86,13 +86,13 @@ impl EncryptedSocket {
 
     /// Polls for read readiness, which may be spurious.
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
-        if self.may_have_input.get() {
+        if self.may_have_input.load(Ordering::Relaxed) {
             ready!(tokio::task::coop::poll_proceed(context)).made_progress();
             return Poll::Ready(Ok(()));
         }
         match self.socket.poll_read_ready(context) {
             // After a revocation, the read reports the error.
-            Poll::Pending => self.session.borrow_mut().poll_revoked(context).map(Ok),
+            Poll::Pending => lock(&self.session).poll_revoked(context).map(Ok),
             ready => ready,
         }
     }
@@ -101,7 +101,7 @@ impl EncryptedSocket {
     pub fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<Result<()>> {
         loop {
             ready!(self.socket.poll_write_ready(context))?;
-            if self.session.borrow_mut().send()? {
+            if lock(&self.session).send()? {
                 return Poll::Ready(Ok(()));
             }
         }
@@ -118,8 +118,8 @@ impl EncryptedSocket {
     }
 
     fn finish(&self, state: ShutdownState) {
-        if self.state.replace(state) == ShutdownState::Open {
-            self.session.borrow_mut().close();
+        if std::mem::replace(&mut *lock(&self.state), state) == ShutdownState::Open {
+            lock(&self.session).close();
         }
         self.wake.notify_one();
     }
@@ -129,20 +129,24 @@ impl EncryptedSocket {
     pub async fn flush_loop(&self) {
         loop {
             self.wake.notified().await;
-            while !self.session.borrow_mut().send().unwrap_or(true) {
+            while !lock(&self.session).send().unwrap_or(true) {
                 let writable = timeout(LINGER_TIMEOUT, self.socket.writable()).await;
-                if writable.is_err() && self.state.get() == ShutdownState::Closed
+                if writable.is_err() && *lock(&self.state) == ShutdownState::Closed
                     || writable.is_ok_and(|writable| writable.is_err())
                 {
                     return;
                 }
             }
-            if self.state.get() != ShutdownState::Open {
+            if *lock(&self.state) != ShutdownState::Open {
                 let _ = rustix::net::shutdown(&self.socket, rustix::net::Shutdown::Write);
             }
-            if self.state.get() == ShutdownState::Closed {
+            if *lock(&self.state) == ShutdownState::Closed {
                 return;
             }
         }
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

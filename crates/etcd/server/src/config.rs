@@ -173,8 +173,8 @@ pub struct Config {
     pub response_stall_timeout: Duration,
     /// Lowers the overload budgets, including `unsent_bytes_max`.
     pub memory_limit: MemoryLimit,
-    /// Number of threads that serve clients (`--threads`). With more than one, the state machine
-    /// also gets a dedicated thread.
+    /// Maximum number of threads for clients and the state machine (`--threads`). Above 1, an
+    /// additional thread is reserved for Raft.
     pub threads: NonZeroUsize,
     /// TLS settings for client connections.
     pub client_tls: Settings,

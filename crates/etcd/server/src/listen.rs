@@ -37,7 +37,7 @@ use limits::Budgets;
 use replica::Impairment;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn;
-use runtime::threads::ClientThreads;
+use runtime::threads::spawn_parallel;
 use services::Services;
 use std::convert::Infallible;
 use std::io;
@@ -55,7 +55,6 @@ pub(crate) struct Listeners {
     gate: Arc<StartGate>,
     panic_watch: PanicWatch,
     clients: Mutex<Vec<ClientPortListener>>,
-    threads: Arc<ClientThreads>,
     connector: Connector,
     /// Expiry monitors for the client and peer certificates.
     expiry: [Option<tls::ExpiryMonitor>; 2],
@@ -141,16 +140,14 @@ impl Listeners {
             budgets: Arc::new(Budgets::new(config)),
         };
 
-        let threads = Arc::new(ClientThreads::new(&config.name, config.threads));
         for port in clients.extract_if(.., |port| port.apis == ClientPortApis::MetricsOnly) {
-            spawn(panic_watch.task(accept(port, server.clone(), threads.clone())));
+            spawn(panic_watch.task(accept(port, server.clone())));
         }
 
         Ok(Listeners {
             gate,
             panic_watch: panic_watch.clone(),
             clients: Mutex::new(clients),
-            threads,
             connector,
             expiry,
             closing,
@@ -188,7 +185,7 @@ impl Listeners {
         };
         let _ = server.services.set(Services::new(Arc::new(clients)));
         for port in listeners {
-            spawn(self.panic_watch.task(accept(port, server.clone(), self.threads.clone())));
+            spawn(self.panic_watch.task(accept(port, server.clone())));
         }
     }
 
@@ -240,7 +237,7 @@ fn check_certificate(
     }
 }
 
-async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc<ClientThreads>) {
+async fn accept(port: ClientPortListener, server: ConnectionServer) {
     let ClientPortListener { mut listener, apis, schemes } = port;
     // A metrics port stays open, so that probes learn the reason for a withdrawal.
     let status = match server.services.get() {
@@ -293,11 +290,8 @@ async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc
         };
 
         match accepted {
-            Ok(((socket, from), slot)) => {
-                let server = server.clone();
-                threads.serve(socket, move |socket| {
-                    Box::pin(connection::serve((socket, from), slot, (apis, schemes), server))
-                });
+            Ok((caller, slot)) => {
+                spawn_parallel(connection::serve(caller, slot, (apis, schemes), server.clone()));
             }
             Err(error) => {
                 // Most likely out of file descriptors, which is transient.

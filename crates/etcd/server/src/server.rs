@@ -1,5 +1,4 @@
-//! A running member: a main thread with a dedicated runtime, plus the replica, disk and client
-//! threads.
+//! A running member: its [threads](runtime::threads), and those of its disks.
 //!
 //! ```text
 //!   listen, open the data directory, bootstrap or recover ──▶ event loops, peers, clients ──▶ announce ──▶ ready
@@ -23,13 +22,18 @@ use initialize::initialize;
 use journal::{Journal, Source};
 use runtime::clock::{format_timestamp, wall};
 use runtime::task::spawn;
+use runtime::threads::ServerThreads;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 use storage::{Disk, repair};
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
+
+/// Maximum blocking threads per server thread, for large responses, files and snapshot transfers.
+const BLOCKING_THREADS_MAX: usize = 8;
 
 /// A running member. Dropping it has the same effect as [`Server::kill`].
 #[derive(Debug)]
@@ -169,22 +173,21 @@ impl MemberRunner {
     /// crate together with its callees.
     fn spawn(self, exited: oneshot::Sender<Result<(), FatalError>>) -> io::Result<JoinHandle<()>> {
         std::thread::Builder::new().name(self.config.name.clone()).spawn(move || {
-            let runtime = match tokio::runtime::Builder::new_current_thread()
-                .enable_all()
-                .max_blocking_threads(8)
-                .build()
-            {
-                Ok(runtime) => runtime,
+            let Config { name, threads, .. } = &*self.config;
+            let blocking_max = BLOCKING_THREADS_MAX * threads.get();
+            let server_threads = match ServerThreads::start(name, *threads, blocking_max) {
+                Ok(server_threads) => server_threads,
                 Err(error) => {
                     let _ = self.started.send(Err(StartError::Thread(error)));
                     return;
                 }
             };
+
             let mut audit = None;
-            let (stopped, threads) = runtime.block_on(self.run(&mut audit));
-            // Closes all sockets and drops the disk threads' senders, which makes those threads
-            // exit.
-            runtime.shutdown_background();
+            // Its end closes all sockets and drops the disk threads' senders, which makes those
+            // threads exit.
+            let (stopped, threads) = server_threads.block_on(self.run(&mut audit), Duration::ZERO);
+
             let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
             // Close it last, to record the calls that the shutdown canceled.
             if let Some(audit) = audit {

@@ -10,8 +10,8 @@
 //! [`zookeeper_member`] decides which replies go to which client, and in which order. It has no
 //! sockets and no clocks. The replies to all requests from one socket read are sent in one write.
 //!
-//! With multiple threads, the socket lives on one of the [`threads`], and the socket task uses a
-//! [`mailbox`] instead.
+//! With multiple threads, the socket belongs to a task on any of the [`threads`], and the socket
+//! task uses a [`mailbox`] instead.
 
 mod availability;
 mod halves;
@@ -166,9 +166,8 @@ impl Clients {
         let clients = Clients {
             connections: RefCell::new(connections),
             sockets: RefCell::new(ClientSockets::new(published.clone())),
-            threads: published.map(|published| {
-                SocketThreads::new(config.threads, published, core.clock(), frame_bytes_max)
-            }),
+            threads: published
+                .map(|published| SocketThreads::new(published, core.clock(), frame_bytes_max)),
             flushing_count: Cell::new(0),
             serving_changed: Notify::new(),
             withdrawal: watch::Sender::default(),
@@ -215,8 +214,8 @@ impl Clients {
 
     /// Waits up to `timeout` for the socket threads to read their pending input.
     pub(crate) async fn catch_up(&self, timeout: Duration) {
-        if let Some(threads) = &self.threads {
-            let _ = tokio::time::timeout(timeout, threads.catch_up()).await;
+        if self.threads.is_some() {
+            let _ = tokio::time::timeout(timeout, runtime::threads::catch_up()).await;
             // Let the socket tasks on this thread drain their mailboxes.
             tokio::task::yield_now().await;
         }

@@ -98,7 +98,7 @@ pub struct Config {
     pub max_client_connections: u32,
     /// `maxCnxns`: maximum total connections. With 0, only the file descriptor limit applies.
     pub max_connections: u32,
-    /// `threads`: number of client threads. Above 1, the protocol also gets a dedicated thread.
+    /// `threads`: maximum threads for clients and the tree. Above 1, another is reserved for Zab.
     pub threads: NonZeroUsize,
     /// `globalOutstandingLimit`: maximum number of client requests in flight.
     pub outstanding_max: usize,

@@ -1,6 +1,6 @@
 //! The I/O of the protocol's [event loop](replica::event_loop): the log, peer links and the
-//! journal. It never blocks on the [replica](crate::replica_loop), and runs on a dedicated thread
-//! if the server has more than one.
+//! journal. It never waits for the [replica](crate::replica_loop). The loop and the peers' tasks
+//! are [reactor tasks](runtime::threads), so only one of them runs at a time.
 
 mod contacts;
 mod disk_threads;
@@ -46,12 +46,12 @@ use runtime::clock::{Clock, ClockJumpDetector, wall};
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
+use runtime::serial_cell::SerialCell;
 use runtime::timer::LoopTimer;
 use servers::MembershipState;
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, SplitDecision};
@@ -62,7 +62,7 @@ use zookeeper_wire::config::{
 };
 use zookeeper_wire::quorum::SenderInfo;
 
-/// The `Send` components from which the protocol loop is built on its thread.
+/// The components from which the protocol loop is built.
 pub(crate) struct ProtocolLoopParts {
     pub(crate) config: Config,
     pub(crate) clock: Clock,
@@ -71,8 +71,8 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) identities: PeerIdentities,
     pub(crate) records: Option<StoredRecords>,
     pub(crate) latest_snapshot: Option<PublishedSnapshot>,
-    pub(crate) election_ports: Vec<std::net::TcpListener>,
-    pub(crate) quorum_ports: Vec<std::net::TcpListener>,
+    pub(crate) election_ports: Vec<TcpListener>,
+    pub(crate) quorum_ports: Vec<TcpListener>,
     pub(crate) disk: mpsc::UnboundedReceiver<DiskEvent>,
     pub(crate) from_replica: replica_queue::Receiver<MessageFromReplica>,
     pub(crate) to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
@@ -98,12 +98,12 @@ struct ZooKeeperProtocolIo {
     membership_state: MembershipState,
     /// Stops the server after this iteration.
     unreadable_membership: Option<UnreadableMembership>,
-    identities: Rc<RefCell<PeerIdentities>>,
+    identities: Arc<SerialCell<PeerIdentities>>,
     /// `None` on a standalone server.
     records: Option<StoredRecords>,
 
-    election: Rc<ElectionTransport>,
-    quorum: Rc<QuorumTransport>,
+    election: Arc<ElectionTransport>,
+    quorum: Arc<QuorumTransport>,
     ports: OwnPorts,
     links: Links,
     contacts: Contacts,
@@ -115,7 +115,7 @@ struct ZooKeeperProtocolIo {
     marked_commit: Position,
 }
 
-/// Serves the peer ports on this thread, and runs the loop until a fatal error.
+/// Serves the peer ports, and runs the loop until a fatal error.
 pub(crate) async fn run(parts: ProtocolLoopParts) {
     let ProtocolLoopParts {
         config,
@@ -134,7 +134,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
         sid: config.id as i64,
         configuration: Bytes::from(config.ensemble.to_string()),
     };
-    let identities = Rc::new(RefCell::new(parts.identities));
+    let identities = Arc::new(SerialCell::new(parts.identities));
     let election = ElectionTransport::new(
         &config,
         &memberships,
@@ -154,7 +154,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     );
 
     let ports = OwnPorts::new(&config, election.clone(), quorum.clone());
-    let opened = ports.open(
+    ports.open(
         parts.election_ports,
         parts.quorum_ports,
         config.quorum_listen_on_all_ips,
@@ -187,12 +187,7 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     };
 
     event_loop.enable_records();
-    let error = match opened {
-        Ok(()) => event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await,
-        Err(error) => FatalError::Setting(format!(
-            "failed to register the peer ports with the runtime: {error}"
-        )),
-    };
+    let error = event_loop.run(ProtocolInputQueues { peers, disk, replica: from_replica }).await;
     // Log now: the replica loop also reports the error, but may be busy.
     error!(%error, "protocol loop stopped");
     event_loop.replica_outbox.stop(error);

@@ -15,13 +15,10 @@ use crate::error::{FatalError, StartError};
 use lifecycle::{ActivityReportRequests, Control, Exit};
 use std::net::SocketAddr;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// Stack size of the server's thread: the usual size for a main thread.
 const STACK_BYTES: usize = 8 << 20;
-/// Maximum time that an exiting server waits for blocking tasks, such as DNS lookups.
-const BLOCKING_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running ZooKeeper server. It has its own threads, so it works with any async runtime, and a
 /// process can run several.
@@ -62,7 +59,7 @@ impl Server {
         // The thread is unnamed so that ZooKeeper's log format shows it as `main`.
         let thread = thread::Builder::new()
             .stack_size(STACK_BYTES)
-            .spawn(move || drop(exit_sender.send(run(config, control))))
+            .spawn(move || drop(exit_sender.send(lifecycle::run(config, control))))
             .map_err(StartError::Thread)?;
 
         match started.await {
@@ -114,14 +111,4 @@ impl Drop for Server {
             let _ = thread.join();
         }
     }
-}
-
-fn run(config: Config, control: Control) -> Exit {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(StartError::Thread)?;
-    let exit = runtime.block_on(lifecycle::run(config, control));
-    runtime.shutdown_timeout(BLOCKING_TASKS_TIMEOUT);
-    exit
 }

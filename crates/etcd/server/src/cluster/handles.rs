@@ -65,7 +65,7 @@ impl MemberHandles {
         let (watches, watch_commands) = WatchHandle::new();
         let replica = ReplicaHandle::new(requests_tx);
         let shared = &transport.shared;
-        let views = Arc::<PublishedView>::default();
+        let views = Arc::new(PublishedView::new(config.threads));
         let workers = Arc::new(Workers::new(&config.name)?);
         let quota = Arc::new(Quota::new(config.quota_backend_bytes));
 

@@ -1,6 +1,6 @@
 //! The I/O of the replica's [iteration](etcd_member::iteration): the state machine and the client
-//! requests that wait for it. A multi-threaded member runs it on a different thread from the
-//! [protocol](super::protocol).
+//! requests that wait for it. It is a [parallel task](runtime::threads), so a slow command does not
+//! delay the [protocol](super::protocol) of a multi-threaded member.
 
 use super::apply_observer::CommandObserver;
 use super::messages::{MessageFromProtocol, MessageFromReplica};

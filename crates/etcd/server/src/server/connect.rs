@@ -36,9 +36,9 @@ use runtime::clock::{Clock, random_u64};
 use runtime::peers_file::PeersFile;
 use runtime::replica_queue;
 use runtime::scrub::ScrubHandle;
-use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::space::{SpaceMonitor, SpaceMonitorGuard};
 use runtime::task::spawn;
+use runtime::threads::{StopGuard, spawn_parallel};
 use std::io;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex};
@@ -232,13 +232,8 @@ fn start(
         clock,
         wiring.protocol_outputs(to_replica, peer_events),
     );
-    let (replica, replica_stopped) = wiring.start_replica(
-        replica,
-        data_repair.is_some(),
-        clients,
-        to_protocol,
-        from_protocol,
-    )?;
+    let (replica, replica_stopped) =
+        wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol);
 
     let Wiring { member, journal, root, .. } = wiring;
     spawn(member.transport.shared.panic_watch.task(AvailabilityMonitor::new(&member).run(clock)));
@@ -365,7 +360,7 @@ impl Wiring<'_> {
         clients: ClientQueues,
         to_protocol: replica_queue::Sender<MessageFromReplica>,
         from_protocol: mpsc::UnboundedReceiver<MessageFromProtocol>,
-    ) -> io::Result<(SpawnedLoopHandle, oneshot::Receiver<FatalError>)> {
+    ) -> (StopGuard, oneshot::Receiver<FatalError>) {
         let Wiring { config, me, clock, .. } = *self;
         let defaults = WatchServerSettings::default();
         let settings = WatchServerSettings {
@@ -412,15 +407,9 @@ impl Wiring<'_> {
 
         let (stopped_tx, stopped) = oneshot::channel();
         let task = async move { drop(stopped_tx.send(task.run(inputs).await)) };
-        let handle = if loops_have_own_threads(config.threads) {
-            SpawnedLoopHandle::on_thread(
-                format!("{}-replica", config.name),
-                Box::new(|| Box::pin(task)),
-            )?
-        } else {
-            SpawnedLoopHandle::from_task(&spawn(task))
-        };
-        Ok((handle, stopped))
+        let (guard, task) = StopGuard::new(Box::pin(task));
+        spawn_parallel(task);
+        (guard, stopped)
     }
 
     fn replica_outputs(

@@ -28,9 +28,9 @@ use etcd_member::iteration::shutdown_plan;
 use etcd_storage::PendingRestore;
 use runtime::integrity;
 use runtime::scrub::ScrubHandle;
-use runtime::second_loop::SpawnedLoopHandle;
 use runtime::space::SpaceMonitorGuard;
 use runtime::task::spawn;
+use runtime::threads::{StopGuard, allow_helpers};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +45,7 @@ pub(super) struct RunningMemberParts {
     pub cluster: u64,
     pub client_addresses: Vec<SocketAddr>,
     pub protocol: (EtcdProtocolIo, ProtocolInputs),
-    pub replica: SpawnedLoopHandle,
+    pub replica: StopGuard,
     /// Receives the error that stopped the replica.
     pub replica_stopped: oneshot::Receiver<FatalError>,
     pub transport: Arc<Transport>,
@@ -142,6 +142,7 @@ impl RunningMemberParts {
         )));
 
         // Run until a task fails, or until the member is told to stop.
+        allow_helpers();
         let mut stopped = tokio::select! {
             stopped = &mut protocol => Err(stopped.unwrap_or(FatalError::Panicked)),
             stopped = &mut replica_stopped => Err(stopped.unwrap_or(FatalError::Panicked)),

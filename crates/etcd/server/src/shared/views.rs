@@ -1,7 +1,7 @@
-//! The read view that the replica thread publishes to readers. See `etcd_member::Publisher` for the
+//! The read view that the replica loop publishes to readers. See `etcd_member::Publisher` for the
 //! publication rules.
 //!
-//! TLS, HTTP/2 and protobuf run on the connection's thread (`runtime::threads`). Writes reach the
+//! TLS, HTTP/2 and protobuf run in the connection's task (`runtime::threads`). Writes reach the
 //! replica through one queue. Reads, including checksums and large ranges on other threads, use
 //! this view, which is published through `arc-swap`. It holds copy-on-write clones of the index and
 //! the recent values, and a redb read transaction.
@@ -12,7 +12,7 @@
 
 use arc_swap::{ArcSwapOption, Guard};
 use etcd_storage::FrozenValues;
-use std::cell::Cell;
+use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,24 +23,27 @@ pub(crate) type ReadView = keyspace::ReadView<FrozenValues>;
 /// Sends the view for a deferred response from the replica to the request handler.
 pub(crate) type ViewSender = tokio::sync::oneshot::Sender<Arc<ReadView>>;
 
-thread_local! {
-    /// True on the replica's thread, where a reader can never run during an iteration.
-    static IS_PUBLISHER_THREAD: Cell<bool> = const { Cell::new(false) };
-}
-
 /// The slot that holds the published view. It is empty during some iterations of the replica loop.
-#[derive(Default)]
 pub(crate) struct PublishedView {
     view: ArcSwapOption<ReadView>,
     is_requested: AtomicBool,
+    /// Whether a reader can run during an iteration, which takes a second thread.
+    has_parallel_readers: bool,
 }
 
 /// A briefly borrowed view. Borrowing it writes to no shared memory.
 pub(crate) struct BorrowedView(Guard<Option<Arc<ReadView>>>);
 
 impl PublishedView {
+    pub(crate) fn new(threads: NonZeroUsize) -> PublishedView {
+        PublishedView {
+            view: ArcSwapOption::empty(),
+            is_requested: AtomicBool::new(false),
+            has_parallel_readers: threads.get() > 1,
+        }
+    }
+
     pub(crate) fn publish(&self, view: ReadView) {
-        IS_PUBLISHER_THREAD.set(true);
         self.view.store(Some(Arc::new(view)));
     }
 
@@ -57,7 +60,7 @@ impl PublishedView {
     /// Returns `None` while the view is withdrawn.
     pub(crate) fn get(&self) -> Option<BorrowedView> {
         let view = self.view.load();
-        if (view.is_none() || !IS_PUBLISHER_THREAD.get())
+        if (view.is_none() || self.has_parallel_readers)
             && !self.is_requested.load(Ordering::Relaxed)
         {
             self.is_requested.store(true, Ordering::Relaxed);

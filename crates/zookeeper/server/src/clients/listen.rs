@@ -293,7 +293,7 @@ async fn pause(clients: &Clients, listener: TcpListener) -> TcpListener {
         .await
 }
 
-/// Performs the TLS handshake on the thread that will own the socket.
+/// Performs the TLS handshake in the task that will own the socket.
 async fn handshake(
     clients: &Clients,
     socket: TcpStream,

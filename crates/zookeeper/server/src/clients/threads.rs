@@ -7,12 +7,11 @@ use super::socket_task::READS_PER_POLL;
 use crate::net::encryption::{ClientStream, ClientTls};
 use bytes::BytesMut;
 use runtime::clock::Clock;
-use runtime::threads::ClientThreads;
+use runtime::threads::spawn_parallel;
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
-use std::num::NonZeroUsize;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll, ready};
@@ -29,9 +28,8 @@ thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; SCRATCH_BYTES]);
 }
 
-/// The client threads, and the published nodes that they read.
+/// Serves sockets in [parallel tasks](runtime::threads), which read the published nodes.
 pub(super) struct SocketThreads {
-    threads: ClientThreads,
     /// Lock order: acquire this before any mailbox.
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
@@ -40,25 +38,14 @@ pub(super) struct SocketThreads {
 
 impl SocketThreads {
     pub(super) fn new(
-        count: NonZeroUsize,
         published: Arc<RwLock<PublishedNodes>>,
         clock: Clock,
         frame_bytes_max: usize,
     ) -> SocketThreads {
-        SocketThreads {
-            threads: ClientThreads::new("zk", count),
-            published,
-            clock,
-            frame_bytes_max,
-        }
+        SocketThreads { published, clock, frame_bytes_max }
     }
 
-    /// Waits until pending socket input has reached the mailboxes.
-    pub(super) async fn catch_up(&self) {
-        self.threads.catch_up().await;
-    }
-
-    /// Serves a socket on one of the threads. With `tls` (the settings, and whether TLS is
+    /// Serves a socket in a new task. With `tls` (the settings, and whether TLS is
     /// optional), the mailbox first reports the handshake result.
     pub(super) fn serve(
         &self,
@@ -72,33 +59,31 @@ impl SocketThreads {
         let clock = self.clock;
         let decoder = WriteDecoder::new(self.frame_bytes_max);
 
-        self.threads.serve(socket, move |socket| {
-            Box::pin(async move {
-                let stream = match tls {
-                    None => ClientStream::Plain(socket),
-                    Some((tls, is_optional)) => {
-                        match Box::pin(tls.accept(socket, address, is_optional)).await {
-                            Ok((stream, certificate)) => {
-                                mailbox_end.0.finish_handshake(Ok(certificate));
-                                stream
-                            }
-                            Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
+        spawn_parallel(async move {
+            let stream = match tls {
+                None => ClientStream::Plain(socket),
+                Some((tls, is_optional)) => {
+                    match Box::pin(tls.accept(socket, address, is_optional)).await {
+                        Ok((stream, certificate)) => {
+                            mailbox_end.0.finish_handshake(Ok(certificate));
+                            stream
                         }
+                        Err(error) => return mailbox_end.0.finish_handshake(Err(error)),
                     }
-                };
+                }
+            };
 
-                let mut connection = ClientThreadSocket {
-                    stream,
-                    mailbox_end,
-                    published,
-                    clock,
-                    decoder,
-                    output: BytesMut::new(),
-                    sent: 0,
-                    is_shut_down: false,
-                };
-                poll_fn(move |context| connection.poll(context)).await;
-            })
+            let mut connection = ClientThreadSocket {
+                stream,
+                mailbox_end,
+                published,
+                clock,
+                decoder,
+                output: BytesMut::new(),
+                sent: 0,
+                is_shut_down: false,
+            };
+            poll_fn(move |context| connection.poll(context)).await;
         });
         mailbox
     }

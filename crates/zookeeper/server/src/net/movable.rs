@@ -26,25 +26,20 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_millis(1500);
 const EXCHANGE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The listeners of one port.
-pub(crate) struct MovablePort {
+pub(crate) struct MovablePort<Serve> {
     /// The kind of port, for the log.
     name: &'static str,
     /// Whether to ignore the hosts, and listen on all local addresses.
     all_ips: bool,
     backlog: u32,
     /// Spawns the task that owns a listener.
-    serve: Box<dyn Fn(TcpListener) -> JoinHandle<()>>,
+    serve: Serve,
     tasks: BTreeMap<SocketAddr, JoinHandle<()>>,
 }
 
-impl MovablePort {
-    pub(crate) fn new(
-        name: &'static str,
-        all_ips: bool,
-        backlog: u32,
-        serve: impl Fn(TcpListener) -> JoinHandle<()> + 'static,
-    ) -> MovablePort {
-        MovablePort { name, all_ips, backlog, serve: Box::new(serve), tasks: BTreeMap::new() }
+impl<Serve: Fn(TcpListener) -> JoinHandle<()>> MovablePort<Serve> {
+    pub(crate) fn new(name: &'static str, all_ips: bool, backlog: u32, serve: Serve) -> Self {
+        MovablePort { name, all_ips, backlog, serve, tasks: BTreeMap::new() }
     }
 
     /// Serves a listener that was bound at startup.

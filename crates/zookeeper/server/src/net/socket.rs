@@ -1,10 +1,10 @@
 //! A plain or TLS connection, with non-blocking reads and writes.
 
-use runtime::task::spawn_local;
+use runtime::task::spawn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tls::EncryptedSocket;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -17,7 +17,7 @@ pub(crate) enum ClientOrPeerSocket {
 }
 
 /// A TLS socket that ends its TLS session when it is dropped.
-pub(crate) struct SelfClosingTlsSocket(Rc<EncryptedSocket>);
+pub(crate) struct SelfClosingTlsSocket(Arc<EncryptedSocket>);
 
 impl Drop for SelfClosingTlsSocket {
     fn drop(&mut self) {
@@ -26,11 +26,10 @@ impl Drop for SelfClosingTlsSocket {
 }
 
 impl ClientOrPeerSocket {
-    /// Must be called within a [`tokio::task::LocalSet`].
     pub(crate) fn secure(tls_stream: EncryptedSocket) -> ClientOrPeerSocket {
-        let tls_stream = Rc::new(tls_stream);
+        let tls_stream = Arc::new(tls_stream);
         let sender = tls_stream.clone();
-        spawn_local(async move { sender.flush_loop().await });
+        spawn(async move { sender.flush_loop().await });
         ClientOrPeerSocket::Secure(SelfClosingTlsSocket(tls_stream))
     }
 

@@ -41,10 +41,9 @@ use dial_back::DialBackWait;
 use replica::PriorityAnnouncement;
 use runtime::outdated_peer;
 use runtime::panic_watch::PanicWatch;
-use runtime::task::spawn_local;
-use std::cell::{Cell, RefCell};
+use runtime::serial_cell::SerialCell;
+use runtime::task::spawn;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
@@ -68,29 +67,29 @@ const HANDSHAKES_MAX: usize = 64;
 /// The election port and its peer connections.
 pub(crate) struct ElectionTransport {
     me: i64,
-    identities: Rc<RefCell<PeerIdentities>>,
+    identities: Arc<SerialCell<PeerIdentities>>,
     /// The address advertised in this server's initial message.
-    address: RefCell<Option<HostPort>>,
+    address: SerialCell<Option<HostPort>>,
     /// The encoded membership, sent with each notification.
-    configuration: RefCell<Bytes>,
+    configuration: SerialCell<Bytes>,
     /// Also sent with each notification.
-    priority: Cell<PriorityAnnouncement>,
+    priority: SerialCell<PriorityAnnouncement>,
     /// Added when a notification is sent, because a peer that has restarted needs the present
     /// state.
-    report: RefCell<Option<PeerReport>>,
+    report: SerialCell<Option<PeerReport>>,
     connect_timeout: Duration,
     handshake_timeout: Duration,
     tls: Option<PeerTls>,
     /// Whether TLS has failed on some connection since the last [check](tls_check).
-    has_tls_failed: Cell<bool>,
+    has_tls_failed: SerialCell<bool>,
     logins: Option<Arc<PeerAuth>>,
     inbox: Inbox,
     panic_watch: PanicWatch,
     reports: Arc<ReportExchange>,
-    peers: RefCell<SmallMap<i64, Peer>>,
+    peers: SerialCell<SmallMap<i64, Peer>>,
     /// The local address of the last connection to each peer. Detects self-connections, because
     /// this server may have taken over a former peer's address.
-    local_addresses: RefCell<SmallMap<i64, SocketAddr>>,
+    local_addresses: SerialCell<SmallMap<i64, SocketAddr>>,
 }
 
 #[derive(Default)]
@@ -120,7 +119,7 @@ struct Peer {
     /// Whether the warning about an outdated release was logged.
     has_warned: bool,
     /// Wakes the connection task when a notification is pending.
-    wake: Rc<Notify>,
+    wake: Arc<Notify>,
 }
 
 impl Peer {
@@ -152,11 +151,11 @@ impl ElectionTransport {
     pub(crate) fn new(
         config: &Config,
         memberships: &Memberships,
-        identities: Rc<RefCell<PeerIdentities>>,
+        identities: Arc<SerialCell<PeerIdentities>>,
         inbox: Inbox,
         panic_watch: PanicWatch,
         reports: Arc<ReportExchange>,
-    ) -> Rc<ElectionTransport> {
+    ) -> Arc<ElectionTransport> {
         let endpoints = |server: &Server| {
             server.addresses.iter().map(QuorumAndElectionAddress::election).collect::<Vec<_>>()
         };
@@ -176,25 +175,25 @@ impl ElectionTransport {
             .for_each(|logins| logins.update_memberships(config.me(), memberships));
         identities.borrow_mut().update_memberships(memberships);
 
-        Rc::new(ElectionTransport {
+        Arc::new(ElectionTransport {
             me: config.id as i64,
             identities,
-            address: RefCell::new(
+            address: SerialCell::new(
                 config.own_server().and_then(|server| endpoints(server).into_iter().next()),
             ),
-            configuration: RefCell::new(memberships.encode()),
-            priority: Cell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
-            report: RefCell::default(),
+            configuration: SerialCell::new(memberships.encode()),
+            priority: SerialCell::new(PriorityAnnouncement::not_ready(config.leader_priority)),
+            report: SerialCell::default(),
             connect_timeout: config.election_connect_timeout,
             handshake_timeout: config.sync_timeout(),
             tls: config.peer_tls.clone(),
-            has_tls_failed: Cell::new(false),
+            has_tls_failed: SerialCell::new(false),
             logins: config.peer_logins.clone(),
             inbox,
             panic_watch,
             reports,
-            peers: RefCell::new(peers.collect()),
-            local_addresses: RefCell::default(),
+            peers: SerialCell::new(peers.collect()),
+            local_addresses: SerialCell::default(),
         })
     }
 
@@ -254,16 +253,16 @@ impl ElectionTransport {
 
     /// Accepts connections until the returned task is aborted.
     pub(crate) fn open(
-        self: &Rc<ElectionTransport>,
+        self: &Arc<ElectionTransport>,
         listener: TcpListener,
     ) -> tokio::task::JoinHandle<()> {
-        spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener)))
+        spawn(self.panic_watch.task(listen::listen(self.clone(), listener)))
     }
 
     /// Starts recording the peers with which TLS fails.
-    pub(crate) fn start_tls_check(self: &Rc<ElectionTransport>, failures: health::TlsFailures) {
+    pub(crate) fn start_tls_check(self: &Arc<ElectionTransport>, failures: health::TlsFailures) {
         if let Some(tls) = self.tls.clone() {
-            spawn_local(self.panic_watch.task(tls_check::run(self.clone(), tls, failures)));
+            spawn(self.panic_watch.task(tls_check::run(self.clone(), tls, failures)));
         }
     }
 
@@ -283,7 +282,7 @@ impl ElectionTransport {
     }
 
     /// Queues a notification for a peer, replacing any pending one of its kind.
-    pub(crate) fn send(self: &Rc<ElectionTransport>, to: i64, notification: &Notification) {
+    pub(crate) fn send(self: &Arc<ElectionTransport>, to: i64, notification: &Notification) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&to) else { return };
         let slot = if notification.is_poll() { &mut peer.pending_poll } else { &mut peer.pending };
@@ -305,7 +304,7 @@ impl ElectionTransport {
     }
 
     /// Opens a connection unless a dial is in progress in either direction.
-    fn dial(self: &Rc<ElectionTransport>, to: i64) {
+    fn dial(self: &Arc<ElectionTransport>, to: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) =
             peers.get_mut(&to).filter(|peer| !peer.dialing && !peer.endpoints.is_empty())
@@ -322,14 +321,13 @@ impl ElectionTransport {
             endpoints.reverse();
         }
         peer.connecting = Some(
-            spawn_local(self.panic_watch.task(dial::dial(self.clone(), to, endpoints)))
-                .abort_handle(),
+            spawn(self.panic_watch.task(dial::dial(self.clone(), to, endpoints))).abort_handle(),
         );
     }
 
     /// Handles a failed connection attempt. A refused one is retried soon: the election treats a
     /// refusing peer as dead and does not wait for it, but the peer may only have been starting.
-    fn on_unreachable(self: &Rc<ElectionTransport>, sid: i64, loss: LinkLoss) {
+    fn on_unreachable(self: &Arc<ElectionTransport>, sid: i64, loss: LinkLoss) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.dialing = false;
@@ -349,7 +347,7 @@ impl ElectionTransport {
     }
 
     /// Schedules a redial with exponential backoff if a notification is pending.
-    fn schedule_redial(self: &Rc<ElectionTransport>, sid: i64, peer: &mut Peer) {
+    fn schedule_redial(self: &Arc<ElectionTransport>, sid: i64, peer: &mut Peer) {
         if peer.pending.is_none() || peer.redials >= REDIALS_MAX || peer.redial_scheduled {
             return;
         }
@@ -360,13 +358,13 @@ impl ElectionTransport {
         peer.redials += 1;
         peer.redial_scheduled = true;
         let election = self.clone();
-        spawn_local(self.panic_watch.task(async move {
+        spawn(self.panic_watch.task(async move {
             sleep(delay).await;
             election.redial(sid);
         }));
     }
 
-    fn redial(self: &Rc<ElectionTransport>, sid: i64) {
+    fn redial(self: &Arc<ElectionTransport>, sid: i64) {
         let mut peers = self.peers.borrow_mut();
         let Some(peer) = peers.get_mut(&sid) else { return };
         peer.redial_scheduled = false;
@@ -378,7 +376,7 @@ impl ElectionTransport {
 
     /// The peer with the higher id should now connect back. Schedules a redial in case it was
     /// exiting and never accepted the connection.
-    fn on_dial_back_requested(self: &Rc<ElectionTransport>, sid: i64, dial_time: Duration) {
+    fn on_dial_back_requested(self: &Arc<ElectionTransport>, sid: i64, dial_time: Duration) {
         if let Some(peer) = self.peers.borrow_mut().get_mut(&sid) {
             peer.dial_back.on_request(Instant::now(), dial_time);
             peer.dialing = false;
@@ -390,7 +388,7 @@ impl ElectionTransport {
 
     /// Registers an established connection, replacing any existing one.
     fn on_connection(
-        self: &Rc<ElectionTransport>,
+        self: &Arc<ElectionTransport>,
         sid: i64,
         stream: ClientOrPeerSocket,
         unread: BytesMut,
@@ -420,7 +418,7 @@ impl ElectionTransport {
 
         let is_unconfigured = !peer.configured;
         let future = connection::run(self.clone(), sid, is_unconfigured, id, stream, unread, wake);
-        let task = spawn_local(self.panic_watch.task(future)).abort_handle();
+        let task = spawn(self.panic_watch.task(future)).abort_handle();
         if let Some(previous) =
             peer.connection.replace(Connection { id, since: Instant::now(), task })
         {
@@ -432,7 +430,7 @@ impl ElectionTransport {
     /// Handles a peer with a lower id that requests a connection: drops any existing one as stale,
     /// and dials back. `endpoint` uses the peer's source IP; the host that it advertises is not
     /// trusted.
-    fn dial_back(self: &Rc<ElectionTransport>, sid: i64, endpoint: Option<HostPort>) {
+    fn dial_back(self: &Arc<ElectionTransport>, sid: i64, endpoint: Option<HostPort>) {
         let mut peers = self.peers.borrow_mut();
         let unconfigured = peers.values().filter(|peer| !peer.configured).count();
         if !peers.contains_key(&sid)
@@ -499,7 +497,7 @@ impl ElectionTransport {
     /// Handles a closed connection. A long-lived one is redialed immediately: a refusal reveals
     /// that the peer has died, so an ongoing election need not wait for it.
     fn on_closed(
-        self: &Rc<ElectionTransport>,
+        self: &Arc<ElectionTransport>,
         sid: i64,
         connection: PeerConnectionId,
         error: &std::io::Error,

@@ -2,9 +2,8 @@
 
 use consensus::{HostProbe, LinkKind, LinkLoss, NodeId, ProbeOutcome};
 use replica::PriorityAnnouncement;
-use std::cell::Cell;
+use runtime::serial_cell::SerialCell;
 use std::net::IpAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use zab::{Message, PeerReport};
@@ -108,12 +107,12 @@ pub(crate) struct InboxPermit {
 #[derive(Clone, Debug)]
 pub(crate) struct Inbox {
     events: mpsc::UnboundedSender<PeerEvent>,
-    connections: Rc<Cell<u64>>,
+    connections: Arc<SerialCell<u64>>,
 }
 
 impl Inbox {
     pub(crate) fn new(events: mpsc::UnboundedSender<PeerEvent>) -> Inbox {
-        Inbox { events, connections: Rc::default() }
+        Inbox { events, connections: Arc::default() }
     }
 
     pub(crate) fn next_connection_id(&self) -> PeerConnectionId {

@@ -42,11 +42,10 @@ use observers::ObserverPort;
 use resolver::Resolver;
 use runtime::host_probe::probe_host;
 use runtime::panic_watch::PanicWatch;
-use runtime::task::spawn_local;
+use runtime::serial_cell::SerialCell;
+use runtime::task::spawn;
 use socket::PartitionableSocket;
-use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -69,11 +68,11 @@ const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// The quorum port and its peer links.
 pub(crate) struct QuorumTransport {
     me: NodeId,
-    identities: Rc<RefCell<PeerIdentities>>,
+    identities: Arc<SerialCell<PeerIdentities>>,
     sender_info: SenderInfo,
-    endpoints: RefCell<SmallMap<NodeId, Vec<HostPort>>>,
+    endpoints: SerialCell<SmallMap<NodeId, Vec<HostPort>>>,
     /// Addresses reported by peers that differ from the local membership.
-    fallback_endpoints: RefCell<SmallMap<NodeId, HostPort>>,
+    fallback_endpoints: SerialCell<SmallMap<NodeId, HostPort>>,
     observer_port: Option<ObserverPort>,
     tick: Duration,
     connect_timeout: Duration,
@@ -85,10 +84,10 @@ pub(crate) struct QuorumTransport {
     begin_snapshot: BeginSnapshot,
     inbox: Inbox,
     panic_watch: PanicWatch,
-    links: RefCell<SmallMap<NodeId, LinkTaskHandle>>,
-    dialing: RefCell<SmallMap<NodeId, AbortHandle>>,
+    links: SerialCell<SmallMap<NodeId, LinkTaskHandle>>,
+    dialing: SerialCell<SmallMap<NodeId, AbortHandle>>,
     /// Packets encoded in this iteration, cached for the other learners.
-    encoded: RefCell<SmallMap<(bool, Position), Bytes>>,
+    encoded: SerialCell<SmallMap<(bool, Position), Bytes>>,
 }
 
 /// Traffic statistics of one link.
@@ -102,7 +101,7 @@ pub(crate) struct LinkStats {
 
 /// An established link.
 struct LinkTaskHandle {
-    link: Rc<QuorumConnection>,
+    link: Arc<QuorumConnection>,
     task: AbortHandle,
     /// Whether this server opened the link, which means that the peer is its leader.
     outgoing: bool,
@@ -114,18 +113,18 @@ impl QuorumTransport {
     pub(crate) fn new(
         config: &Config,
         memberships: &Memberships,
-        identities: Rc<RefCell<PeerIdentities>>,
+        identities: Arc<SerialCell<PeerIdentities>>,
         sender_info: SenderInfo,
         begin_snapshot: BeginSnapshot,
         inbox: Inbox,
         panic_watch: PanicWatch,
-    ) -> Rc<QuorumTransport> {
-        Rc::new(QuorumTransport {
+    ) -> Arc<QuorumTransport> {
+        Arc::new(QuorumTransport {
             me: config.me(),
             identities,
             sender_info,
-            endpoints: RefCell::new(endpoints(memberships, config.me())),
-            fallback_endpoints: RefCell::default(),
+            endpoints: SerialCell::new(endpoints(memberships, config.me())),
+            fallback_endpoints: SerialCell::default(),
             observer_port: ObserverPort::from_config(config),
             tick: config.tick,
             connect_timeout: config.init_timeout(),
@@ -136,27 +135,27 @@ impl QuorumTransport {
             begin_snapshot,
             inbox,
             panic_watch,
-            links: RefCell::default(),
-            dialing: RefCell::default(),
-            encoded: RefCell::default(),
+            links: SerialCell::default(),
+            dialing: SerialCell::default(),
+            encoded: SerialCell::default(),
         })
     }
 
     /// Starts accepting learners.
     pub(crate) fn open(
-        self: &Rc<QuorumTransport>,
+        self: &Arc<QuorumTransport>,
         listener: TcpListener,
     ) -> tokio::task::JoinHandle<()> {
-        spawn_local(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)))
+        spawn(self.panic_watch.task(listen::listen(self.clone(), listener, PortKind::Quorum)))
     }
 
     /// Opens a link to the leader.
-    pub(crate) fn connect(self: &Rc<QuorumTransport>, peer: NodeId) {
+    pub(crate) fn connect(self: &Arc<QuorumTransport>, peer: NodeId) {
         self.dial(peer, None);
     }
 
     /// Opens a link to a peer on `port`, which defaults to its quorum port.
-    fn dial(self: &Rc<QuorumTransport>, peer: NodeId, port: Option<u16>) {
+    fn dial(self: &Arc<QuorumTransport>, peer: NodeId, port: Option<u16>) {
         self.close(peer);
         let known = self.endpoints.borrow();
         let Some(endpoints) = known.get(&peer) else { return };
@@ -166,7 +165,7 @@ impl QuorumTransport {
         };
         let fallback = self.fallback_endpoints.borrow().get(&peer).cloned();
         let endpoints = candidates(endpoints, fallback.as_ref()).map(at_port).collect();
-        let task = spawn_local(self.panic_watch.task(dial::dial(
+        let task = spawn(self.panic_watch.task(dial::dial(
             self.clone(),
             peer,
             endpoints,
@@ -186,10 +185,10 @@ impl QuorumTransport {
         // The probe must not keep the socket of a closed link open.
         let inbox = self.inbox.clone();
         let at_start = link.received_bytes();
-        let link = Rc::downgrade(&link);
+        let link = Arc::downgrade(&link);
         let received_bytes = move || link.upgrade().map_or(at_start, |link| link.received_bytes());
         let report = move |outcome| inbox.put(PeerEvent::HostProbed(probe, outcome));
-        spawn_local(probe_host(address, probe.timeout, received_bytes, report));
+        spawn(probe_host(address, probe.timeout, received_bytes, report));
     }
 
     /// Resolves the addresses of a peer's quorum port.
@@ -391,7 +390,7 @@ impl QuorumTransport {
             .map_err(|stranger| identities.reject(peer.0 as i64, address, stranger))
     }
 
-    fn on_dialed(self: &Rc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket) {
+    fn on_dialed(self: &Arc<QuorumTransport>, peer: NodeId, stream: PartitionableSocket) {
         self.dialing.borrow_mut().remove(&peer);
         self.establish(peer, stream, true, BytesMut::new(), None);
     }
@@ -403,7 +402,7 @@ impl QuorumTransport {
 
     /// Handles a connection whose first packet identified the peer as a learner.
     fn on_learner(
-        self: &Rc<QuorumTransport>,
+        self: &Arc<QuorumTransport>,
         peer: NodeId,
         stream: PartitionableSocket,
         unread: BytesMut,
@@ -435,7 +434,7 @@ impl QuorumTransport {
     /// moved leaves only a silent link behind.
     async fn find_rival(&self, peer: NodeId, from: SocketAddr) -> Option<SocketAddr> {
         let link =
-            Rc::downgrade(&self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link);
+            Arc::downgrade(&self.links.borrow().get(&peer).filter(|handle| !handle.outgoing)?.link);
         let address = link.upgrade()?.address().filter(|address| address.ip() != from.ip())?;
         let before = link.upgrade()?.received_bytes();
         // A leader pings twice per tick.
@@ -444,7 +443,7 @@ impl QuorumTransport {
     }
 
     fn establish(
-        self: &Rc<QuorumTransport>,
+        self: &Arc<QuorumTransport>,
         peer: NodeId,
         stream: PartitionableSocket,
         outgoing: bool,
@@ -452,10 +451,10 @@ impl QuorumTransport {
         first: Option<ReceivedPacket>,
     ) {
         let id = self.inbox.next_connection_id();
-        let link = Rc::new(QuorumConnection::new(id, stream));
+        let link = Arc::new(QuorumConnection::new(id, stream));
         self.inbox.put(PeerEvent::Connected { peer, link: LinkKind::Quorum, connection: id });
         let future = link::run(self.clone(), peer, link.clone(), unread, first);
-        let task = spawn_local(self.panic_watch.task(future)).abort_handle();
+        let task = spawn(self.panic_watch.task(future)).abort_handle();
         let handle = LinkTaskHandle { link, task, outgoing, dirty: false };
         if let Some(previous) = self.links.borrow_mut().insert(peer, handle) {
             previous.task.abort();

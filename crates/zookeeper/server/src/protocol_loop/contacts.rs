@@ -4,7 +4,7 @@ use super::ZooKeeperProtocolIo;
 use consensus::{LinkKind, NodeId, Role, SmallSet};
 use journal::Event;
 use runtime::contacts::{ContactAction, ContactTracker};
-use runtime::task::spawn_local;
+use runtime::task::spawn;
 use std::time::Duration;
 use tracing::info;
 use zab::{Message, State};
@@ -59,7 +59,7 @@ impl ZooKeeperProtocolIo {
                 ContactAction::Record(event, text) => record(event, text),
                 ContactAction::Probe(probe) => {
                     let quorum = self.quorum.clone();
-                    spawn_local(async move {
+                    spawn(async move {
                         let addresses = quorum.addresses(probe.peer).await;
                         if let Some((event, text)) = probe.run(addresses).await {
                             record(event, text);

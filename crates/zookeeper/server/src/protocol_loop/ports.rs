@@ -9,10 +9,11 @@ use crate::peer::quorum::QuorumTransport;
 use consensus::{NodeId, Position};
 use health::Recorders;
 use runtime::panic_watch::PanicWatch;
-use runtime::task::spawn_local;
-use std::rc::Rc;
+use runtime::task::spawn;
+use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tracing::warn;
 use zookeeper_wire::config::{Ensemble, HostPort, QuorumAndElectionAddress, Server};
 
@@ -24,8 +25,8 @@ pub(super) struct OwnPorts {
     /// The number of each [`ClientPort`], which may also be set in zoo.cfg.
     client_ports: [Option<u16>; 2],
     is_tls_only: bool,
-    election: Rc<ElectionTransport>,
-    quorum: Rc<QuorumTransport>,
+    election: Arc<ElectionTransport>,
+    quorum: Arc<QuorumTransport>,
     election_endpoints: watch::Sender<Vec<HostPort>>,
     quorum_endpoints: watch::Sender<Vec<HostPort>>,
 }
@@ -33,8 +34,8 @@ pub(super) struct OwnPorts {
 impl OwnPorts {
     pub(super) fn new(
         config: &Config,
-        election: Rc<ElectionTransport>,
-        quorum: Rc<QuorumTransport>,
+        election: Arc<ElectionTransport>,
+        quorum: Arc<QuorumTransport>,
     ) -> OwnPorts {
         let local = if config.is_standalone() { None } else { config.own_server() };
         let channel = |select| {
@@ -56,31 +57,26 @@ impl OwnPorts {
     /// Starts accepting peers on the listeners that were bound at startup.
     pub(super) fn open(
         &self,
-        election_listeners: Vec<std::net::TcpListener>,
-        quorum_listeners: Vec<std::net::TcpListener>,
+        election_listeners: Vec<TcpListener>,
+        quorum_listeners: Vec<TcpListener>,
         all_ips: bool,
         recorders: &Recorders,
         panic_watch: &PanicWatch,
-    ) -> std::io::Result<()> {
+    ) {
+        type Serve = Box<dyn Fn(TcpListener) -> JoinHandle<()> + Send>;
         let election = self.election.clone();
-        let election_port = MovablePort::new("election", all_ips, PEER_BACKLOG, move |listener| {
-            election.open(listener)
-        });
+        let election: Serve = Box::new(move |listener| election.open(listener));
         let quorum = self.quorum.clone();
-        let quorum_port = MovablePort::new("quorum", all_ips, PEER_BACKLOG, move |listener| {
-            quorum.open(listener)
-        });
+        let quorum: Serve = Box::new(move |listener| quorum.open(listener));
 
-        for (mut port, listeners, endpoints) in [
-            (election_port, election_listeners, &self.election_endpoints),
-            (quorum_port, quorum_listeners, &self.quorum_endpoints),
+        for (name, serve, listeners, endpoints) in [
+            ("election", election, election_listeners, &self.election_endpoints),
+            ("quorum", quorum, quorum_listeners, &self.quorum_endpoints),
         ] {
-            for listener in listeners {
-                port.adopt(TcpListener::from_std(listener)?);
-            }
-            spawn_local(panic_watch.task(port.follow(endpoints.subscribe(), recorders.clone())));
+            let mut port = MovablePort::new(name, all_ips, PEER_BACKLOG, serve);
+            listeners.into_iter().for_each(|listener| port.adopt(listener));
+            spawn(panic_watch.task(port.follow(endpoints.subscribe(), recorders.clone())));
         }
-        Ok(())
     }
 
     /// Moves the peer ports to their addresses in `membership`. Returns the client ports that move,

@@ -35,9 +35,9 @@ use runtime::busy::log_if_slow;
 use runtime::clock::{Clock, format_timestamp, wall};
 use runtime::integrity;
 use runtime::replica_queue;
-use runtime::second_loop::{SpawnedLoopHandle, loops_have_own_threads};
 use runtime::space::SpaceMonitor;
-use runtime::task::spawn_local;
+use runtime::task::{spawn, spawn_local};
+use runtime::threads::{ServerThreads, StopGuard, allow_helpers};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -47,7 +47,6 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 use storage::scrub::Mirror;
 use storage::{Disk, repair};
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::LocalSet;
 use tokio::time::sleep;
@@ -57,6 +56,10 @@ use zookeeper_member::{AuditResult, Connections};
 use zookeeper_storage::{OpenedStoreParts, Warning, journal_add, open_and_repair};
 
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// Maximum number of blocking threads: tokio's default. Each snapshot transfer occupies one.
+const BLOCKING_THREADS_MAX: usize = 512;
+/// Maximum time that an exiting server waits for blocking tasks, such as DNS lookups.
+const BLOCKING_TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A request for a short report of the server's current activity.
 type ActivityReportRequest = oneshot::Sender<String>;
@@ -77,8 +80,23 @@ pub(super) struct Control {
 /// The outer error is a failure to start, the inner one a failure while running.
 pub(super) type Exit = Result<Result<(), FatalError>, StartError>;
 
-/// Runs a server until it exits. Must run on a current-thread runtime.
-pub(super) async fn run(config: Config, control: Control) -> Exit {
+/// Runs a server until it exits. The caller's thread becomes its main thread.
+pub(super) fn run(config: Config, control: Control) -> Exit {
+    let server_threads = ServerThreads::start("zk", config.threads, BLOCKING_THREADS_MAX)
+        .map_err(StartError::Thread)?;
+    // Its end closes all sockets and drops the disk threads' senders, which makes those threads
+    // exit.
+    let (stopped, threads) =
+        server_threads.block_on(run_main_task(config, control), BLOCKING_TASKS_TIMEOUT)?;
+
+    let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
+    Ok(if panicked { Err(FatalError::Panicked) } else { stopped })
+}
+
+async fn run_main_task(
+    config: Config,
+    control: Control,
+) -> Result<StopResultAndThreads, StartError> {
     if config.test_disk.is_some() {
         warn!("using a lossy disk (tests only): unsynced writes are lost when the process exits");
     }
@@ -96,10 +114,9 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     let local = LocalSet::new();
     let result =
         local.run_until(start_and_serve(data, log, space, config, control, audit.as_ref())).await;
-    // Closes all sockets and drops the disk threads' senders, which makes those threads exit.
     drop(local);
 
-    let (stopped, threads) = result.inspect_err(|error| {
+    result.inspect_err(|error| {
         if let Some(audit) = &audit {
             audit.record_start(AuditResult::Failure);
         }
@@ -110,10 +127,7 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
         if let Err(journal_error) = journal_add(&data_disk, &format_timestamp(wall().0), &text) {
             warn!(%journal_error, "failed to write to the journal");
         }
-    })?;
-
-    let panicked = threads.into_iter().filter_map(|thread| thread.join().err()).count() > 0;
-    Ok(if panicked { Err(FatalError::Panicked) } else { stopped })
+    })
 }
 
 /// The server's result, and the disk threads to join.
@@ -310,6 +324,7 @@ async fn start_and_serve(
     ));
 
     // Run until a task fails, or until the server is told to stop.
+    allow_helpers();
     let mut replica_loop = tokio::task::spawn_local(replica_loop);
     let stopped = tokio::select! {
         stopped = &mut replica_loop => Err(stopped.unwrap_or(FatalError::Panicked)),
@@ -370,7 +385,7 @@ async fn begin_on_restored_data(data: &Disk, accepted_epoch: u64) -> Result<u64,
 struct RunningServerParts<T> {
     core: Rc<ReplicaThreadState>,
     replica_loop: T,
-    protocol: SpawnedLoopHandle,
+    protocol: StopGuard,
     clients: Rc<Clients>,
     client_addresses: Vec<SocketAddr>,
     threads: Vec<JoinHandle<()>>,
@@ -449,14 +464,7 @@ fn assemble(
         disk::data::start(reader, snapshots.clone(), journal, log.commands.clone(), disk_events)
             .map_err(StartError::Thread)?;
 
-    // A socket is registered with the runtime that created it, and the protocol loop may run on
-    // another.
-    let detach = |ports: Vec<TcpListener>| {
-        ports.into_iter().map(TcpListener::into_std).collect::<Result<Vec<_>, _>>()
-    };
-    let election_ports = detach(listen(ports.election)?).map_err(StartError::Thread)?;
-    let quorum_ports = detach(ports.quorum).map_err(StartError::Thread)?;
-
+    let election_ports = listen(ports.election)?;
     let clients = Clients::new(core.clone(), four_letter_words::execute);
     SnapshotNodes::install(&clients);
     if let Some(bytes) = clients.core().config().memory_limit.bytes {
@@ -479,7 +487,7 @@ fn assemble(
         records,
         latest_snapshot: newest,
         election_ports,
-        quorum_ports,
+        quorum_ports: ports.quorum,
         disk,
         from_replica,
         to_replica,
@@ -491,16 +499,8 @@ fn assemble(
         panic_watch: core.panic_watch.clone(),
     };
 
-    let run = |parts: ProtocolLoopParts| parts.panic_watch.clone().task(protocol_loop::run(parts));
-    let protocol = if loops_have_own_threads(config.threads) {
-        SpawnedLoopHandle::on_thread(
-            "zk-protocol".to_owned(),
-            Box::new(move || Box::pin(run(parts))),
-        )
-        .map_err(StartError::Thread)?
-    } else {
-        SpawnedLoopHandle::from_task(&spawn_local(run(parts)))
-    };
+    let (protocol, task) = StopGuard::new(Box::pin(protocol_loop::run(parts)));
+    spawn(core.panic_watch.task(task));
 
     let replica_loop = ReplicaLoop::new(
         core.clone(),

@@ -24,8 +24,8 @@ pub(super) const FLAGS: &[Flag] = &[
         "threads",
         FlagKind::Number(1024),
         "0",
-        "Threads for clients and Raft. Above 1, an extra thread applies the log. 0 means one per \
-         core up to 16, or 1 on a two-core host.",
+        "Maximum threads for clients and the keyspace. Above 1, an extra thread is reserved for \
+         Raft. 0 means one per core up to 16, or 1 on a two-core host.",
     )
     .quorate_only(),
     flag(

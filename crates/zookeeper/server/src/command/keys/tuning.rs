@@ -13,7 +13,7 @@ const CLIENT_KEEP_ALIVE: &str = "clients send pings, and idle connections time o
 
 pub(super) const KEYS: &[ZooCfgKey] = &[
     key("threads", ValueKind::Number(0, 1024), "0").extension(
-        "number of threads for clients and the tree. Above 1, Zab runs on an additional thread. 0 \
+        "maximum threads for clients and the tree. Above 1, an extra thread is reserved for Zab. 0 \
          means one per core up to 16, or 1 on two cores",
     ),
     key("serverCnxnFactory", ValueKind::Text, "").ignored(THREADS),

@@ -8,7 +8,7 @@ use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
 use consensus::LinkKind;
 use std::io::{self, ErrorKind};
-use std::rc::Rc;
+use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Notify;
 use zab::{Message, State};
@@ -16,13 +16,13 @@ use zookeeper_wire::election::{ReceivedNotification, frame, notification};
 
 /// Reads and writes until the connection ends.
 pub(crate) async fn run(
-    election: Rc<ElectionTransport>,
+    election: Arc<ElectionTransport>,
     sid: i64,
     is_unconfigured: bool,
     connection: PeerConnectionId,
     socket: ClientOrPeerSocket,
     unread: BytesMut,
-    wake: Rc<Notify>,
+    wake: Arc<Notify>,
 ) {
     let channel = election.reports.open((!is_unconfigured).then(|| node(sid).0));
     let error = tokio::select! {

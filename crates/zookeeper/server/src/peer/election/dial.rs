@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use consensus::LinkLoss;
 use runtime::cuts;
 use std::io::{self, ErrorKind};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -18,7 +18,7 @@ use zookeeper_wire::election::InitialMessage;
 
 /// Connects and sends the initial message. Keeps the connection if this server has the higher id;
 /// otherwise the peer connects back.
-pub(crate) async fn dial(election: Rc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
+pub(crate) async fn dial(election: Arc<ElectionTransport>, sid: i64, endpoints: Vec<HostPort>) {
     let started_at = Instant::now();
     let result = connect(&endpoints, election.connect_timeout).await;
     if let Some(peer) = election.peers.borrow_mut().get_mut(&sid) {

@@ -4,10 +4,9 @@ use super::{ElectionTransport, HANDSHAKES_MAX, claims, node};
 use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
-use runtime::task::spawn_local;
+use runtime::task::spawn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,13 +21,13 @@ use zookeeper_wire::election::InitialMessage;
 const OBSERVER_ID: i64 = -1;
 
 /// Accepts connections until its task ends.
-pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListener) {
+pub(crate) async fn listen(election: Arc<ElectionTransport>, listener: TcpListener) {
     let permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let (stream, from) = accept(&listener).await;
         let election = election.clone();
-        spawn_local(async move {
+        spawn(async move {
             let result =
                 timeout(election.handshake_timeout, handshake(&election, stream, from)).await;
             drop(permit);
@@ -47,7 +46,7 @@ pub(crate) async fn listen(election: Rc<ElectionTransport>, listener: TcpListene
 }
 
 async fn handshake(
-    election: &Rc<ElectionTransport>,
+    election: &Arc<ElectionTransport>,
     stream: TcpStream,
     from: SocketAddr,
 ) -> io::Result<()> {

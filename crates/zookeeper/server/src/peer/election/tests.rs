@@ -9,16 +9,15 @@ use crate::peer::inbox::{Inbox, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId};
 use runtime::panic_watch::PanicWatch;
-use std::cell::RefCell;
+use runtime::serial_cell::SerialCell;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::task::LocalSet;
 use tokio::time::{sleep, timeout};
 use zab::{Message, Notification, State, Vote};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
@@ -29,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Server 2 of three, and listeners that stand in for the other two election ports.
 struct Fixture {
-    election: Rc<ElectionTransport>,
+    election: Arc<ElectionTransport>,
     port: u16,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     others: [TcpListener; 2],
@@ -38,7 +37,7 @@ struct Fixture {
 fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    LocalSet::new().block_on(&runtime, async {
+    runtime.block_on(async {
         let port = || async { TcpListener::bind("127.0.0.1:0").await.expect("bind a free port") };
         let one = port().await;
         let three = port().await;
@@ -64,7 +63,7 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
         let election = ElectionTransport::new(
             &config,
             &Memberships::only(&config.ensemble),
-            Rc::new(RefCell::new(PeerIdentities::new(
+            Arc::new(SerialCell::new(PeerIdentities::new(
                 &config,
                 storage::Disk::real(&config.data_dir),
             ))),
@@ -298,7 +297,7 @@ fn poll_does_not_replace_a_vote() {
 #[test]
 fn request_from_a_new_address_replaces_an_unanswered_dial() {
     with_fixture(|fixture| async move {
-        let unanswered = tokio::task::spawn_local(std::future::pending::<()>());
+        let unanswered = tokio::task::spawn(std::future::pending::<()>());
         if let Some(peer) = fixture.election.peers.borrow_mut().get_mut(&1) {
             peer.dialing = true;
             peer.connecting = Some(unanswered.abort_handle());

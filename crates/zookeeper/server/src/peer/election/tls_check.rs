@@ -10,7 +10,7 @@ use crate::net::address::connect;
 use crate::net::encryption::PeerTls;
 use health::TlsFailures;
 use std::io;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// The handshake's duration is added. Java accepts no other connection meanwhile.
 const ALERT_TIMEOUT: Duration = Duration::from_millis(200);
 
-pub(super) async fn run(election: Rc<ElectionTransport>, tls: PeerTls, failures: TlsFailures) {
+pub(super) async fn run(election: Arc<ElectionTransport>, tls: PeerTls, failures: TlsFailures) {
     loop {
         sleep(INTERVAL).await;
         let has_failed = election.has_tls_failed.take();

@@ -6,7 +6,7 @@ use crate::net::address::connect;
 use crate::net::socket::ClientOrPeerSocket;
 use consensus::{LinkLoss, NodeId};
 use std::io::{self, ErrorKind};
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -15,7 +15,7 @@ use zookeeper_wire::config::HostPort;
 
 /// Connects to the leader, or reports it as unreachable. The protocol decides whether to retry.
 pub(crate) async fn dial(
-    quorum: Rc<QuorumTransport>,
+    quorum: Arc<QuorumTransport>,
     peer: NodeId,
     endpoints: Vec<HostPort>,
     has_fallback: bool,

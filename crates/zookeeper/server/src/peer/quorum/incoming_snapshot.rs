@@ -25,7 +25,7 @@ pub(crate) struct IncomingSnapshot {
 }
 
 /// Starts receiving a leader's snapshot at the given position.
-pub(crate) type BeginSnapshot = Box<dyn Fn(NodeId, Position) -> IncomingSnapshot>;
+pub(crate) type BeginSnapshot = Box<dyn Fn(NodeId, Position) -> IncomingSnapshot + Send + Sync>;
 
 /// Receives a complete snapshot, and leaves any bytes after it in `buffer`.
 pub(crate) async fn receive(

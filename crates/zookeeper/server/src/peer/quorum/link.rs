@@ -6,10 +6,10 @@ use super::{QuorumTransport, incoming_snapshot};
 use crate::peer::inbox::{PeerConnectionId, PeerEvent, UnreadLimit};
 use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId};
-use std::cell::{Cell, RefCell};
+use runtime::serial_cell::SerialCell;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
 use tracing::{debug, info, warn};
@@ -33,15 +33,15 @@ pub(crate) struct QuorumConnection {
     pub(crate) id: PeerConnectionId,
     address: Option<SocketAddr>,
     stream: PartitionableSocket,
-    outbox: RefCell<Outbox>,
+    outbox: SerialCell<Outbox>,
     /// The writer task is waiting for the socket or a snapshot chunk, and will send anything pushed
     /// meanwhile.
-    writing: Cell<bool>,
+    writing: SerialCell<bool>,
     /// Whether the member is waiting for the outbox to drain.
-    drain_awaited: Cell<bool>,
+    drain_awaited: SerialCell<bool>,
     /// Wakes the writer.
     wake: Notify,
-    received_bytes: Cell<u64>,
+    received_bytes: SerialCell<u64>,
 }
 
 impl QuorumConnection {
@@ -50,11 +50,11 @@ impl QuorumConnection {
             id,
             address: stream.peer_addr().ok(),
             stream,
-            outbox: RefCell::default(),
-            writing: Cell::new(false),
-            drain_awaited: Cell::new(false),
+            outbox: SerialCell::default(),
+            writing: SerialCell::new(false),
+            drain_awaited: SerialCell::new(false),
             wake: Notify::new(),
-            received_bytes: Cell::new(0),
+            received_bytes: SerialCell::new(0),
         }
     }
 
@@ -130,9 +130,9 @@ impl QuorumConnection {
 /// Reads and writes until the link closes. `unread` holds bytes that are already buffered. `first`
 /// is a learner's first packet, or `None` on a link to the leader, which never sends first.
 pub(crate) async fn run(
-    quorum: Rc<QuorumTransport>,
+    quorum: Arc<QuorumTransport>,
     peer: NodeId,
-    link: Rc<QuorumConnection>,
+    link: Arc<QuorumConnection>,
     unread: BytesMut,
     first: Option<ReceivedPacket>,
 ) {

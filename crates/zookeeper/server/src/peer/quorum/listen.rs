@@ -6,10 +6,9 @@ use crate::net::address::accept;
 use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::NodeId;
-use runtime::task::spawn_local;
+use runtime::task::spawn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -31,7 +30,7 @@ pub(super) enum PortKind {
 
 /// Accepts connections until its task ends.
 pub(super) async fn listen(
-    quorum: Rc<QuorumTransport>,
+    quorum: Arc<QuorumTransport>,
     listener: TcpListener,
     port_kind: PortKind,
 ) {
@@ -40,7 +39,7 @@ pub(super) async fn listen(
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let (stream, from) = accept(&listener).await;
         let quorum = quorum.clone();
-        spawn_local(async move {
+        spawn(async move {
             let result = timeout(
                 quorum.connect_timeout.max(FIRST_PACKET_TIMEOUT),
                 handshake(&quorum, stream, from, port_kind),
@@ -61,7 +60,7 @@ pub(super) async fn listen(
 }
 
 async fn handshake(
-    quorum: &Rc<QuorumTransport>,
+    quorum: &Arc<QuorumTransport>,
     stream: TcpStream,
     from: SocketAddr,
     port_kind: PortKind,

@@ -10,9 +10,9 @@ use super::listen::{self as learners, PortKind};
 use crate::config::Config;
 use crate::net::address::{bind, listen};
 use consensus::NodeId;
-use runtime::task::spawn_local;
-use std::cell::RefCell;
-use std::rc::Rc;
+use runtime::serial_cell::SerialCell;
+use runtime::task::spawn;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -26,10 +26,10 @@ const BIND_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct ObserverPort {
     number: u16,
     /// The local addresses to bind.
-    endpoints: RefCell<Vec<HostPort>>,
+    endpoints: SerialCell<Vec<HostPort>>,
     all_ips: bool,
     /// The listener task, while the port is open.
-    task: RefCell<Option<tokio::task::AbortHandle>>,
+    task: SerialCell<Option<tokio::task::AbortHandle>>,
 }
 
 impl ObserverPort {
@@ -38,9 +38,9 @@ impl ObserverPort {
         let all_ips = config.quorum_listen_on_all_ips;
         let port = ObserverPort {
             number,
-            endpoints: RefCell::default(),
+            endpoints: SerialCell::default(),
             all_ips,
-            task: RefCell::default(),
+            task: SerialCell::default(),
         };
         port.set_hosts(config.own_server()?);
         Some(port)
@@ -66,13 +66,12 @@ impl ObserverPort {
 
 impl QuorumTransport {
     /// Opens or closes the observer port. The protocol closes established links itself.
-    pub(crate) fn serve_observers(self: &Rc<QuorumTransport>, enabled: bool) {
+    pub(crate) fn serve_observers(self: &Arc<QuorumTransport>, enabled: bool) {
         let Some(port) = &self.observer_port else { return };
         let mut task = port.task.borrow_mut();
         if enabled && task.is_none() {
-            *task = Some(
-                spawn_local(self.panic_watch.task(bind_and_listen(self.clone()))).abort_handle(),
-            );
+            *task =
+                Some(spawn(self.panic_watch.task(bind_and_listen(self.clone()))).abort_handle());
         } else if !enabled && let Some(task) = task.take() {
             task.abort();
         }
@@ -84,7 +83,7 @@ impl QuorumTransport {
     }
 
     /// Opens this observer's link to a follower.
-    pub(crate) fn connect_to_master(self: &Rc<QuorumTransport>, peer: NodeId) {
+    pub(crate) fn connect_to_master(self: &Arc<QuorumTransport>, peer: NodeId) {
         self.dial(peer, self.observer_port.as_ref().map(|port| port.number));
     }
 
@@ -99,7 +98,7 @@ impl QuorumTransport {
 
 /// Binds the port, retrying on failure, and listens. The server keeps following even if the port is
 /// unavailable.
-async fn bind_and_listen(quorum: Rc<QuorumTransport>) {
+async fn bind_and_listen(quorum: Arc<QuorumTransport>) {
     let Some(port) = &quorum.observer_port else { return };
     let endpoints = port.endpoints.borrow().clone();
     let mut has_warned = false;
@@ -118,7 +117,7 @@ async fn bind_and_listen(quorum: Rc<QuorumTransport>) {
     // Dropping the set aborts the listeners together with this task.
     let mut tasks = JoinSet::new();
     for listener in listeners {
-        tasks.spawn_local(quorum.panic_watch.task(learners::listen(
+        tasks.spawn(quorum.panic_watch.task(learners::listen(
             quorum.clone(),
             listener,
             PortKind::Observers,

@@ -9,14 +9,14 @@ use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
 use bytes::{Bytes, BytesMut};
 use consensus::{Entry, EntryKind, LinkLoss, NodeId, Position};
 use runtime::panic_watch::PanicWatch;
-use std::cell::RefCell;
+use runtime::serial_cell::SerialCell;
 use std::future::Future;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
-use tokio::task::{LocalSet, spawn_local};
+use tokio::task::spawn;
 use tokio::time::timeout;
 use zab::{Message, Packet};
 use znodes::{Change, Header, Txn, TxnOpCode};
@@ -32,11 +32,11 @@ const SNAPSHOT_END: u8 = 0xee;
 
 /// One server's quorum port.
 struct TestServer {
-    quorum: Rc<QuorumTransport>,
+    quorum: Arc<QuorumTransport>,
     events: mpsc::UnboundedReceiver<PeerEvent>,
     port: u16,
     /// The snapshot bytes received so far.
-    snapshot_bytes: Rc<RefCell<Vec<u8>>>,
+    snapshot_bytes: Arc<SerialCell<Vec<u8>>>,
 }
 
 /// Runs `test` with the transports of servers 1 and 2.
@@ -50,7 +50,7 @@ fn with_two_servers_of<F: Future<Output = ()>>(
 ) {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    LocalSet::new().block_on(&runtime, async {
+    runtime.block_on(async {
         let one = free_port().await;
         let two = free_port().await;
         for (id, quorum_port) in [(1, one), (2, two)] {
@@ -78,7 +78,7 @@ async fn free_port() -> u16 {
 async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     let config = Config { id, ..config.clone() };
     let (sender, events) = mpsc::unbounded_channel();
-    let snapshot_bytes = Rc::new(RefCell::new(Vec::new()));
+    let snapshot_bytes = Arc::new(SerialCell::new(Vec::new()));
     let sink = snapshot_bytes.clone();
     let begin: BeginSnapshot = Box::new(move |_, _| receive(sink.clone()));
     let sender_info =
@@ -86,7 +86,10 @@ async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     let quorum = QuorumTransport::new(
         &config,
         &Memberships::only(&config.ensemble),
-        Rc::new(RefCell::new(PeerIdentities::new(&config, storage::Disk::real(&config.data_dir)))),
+        Arc::new(SerialCell::new(PeerIdentities::new(
+            &config,
+            storage::Disk::real(&config.data_dir),
+        ))),
         sender_info,
         begin,
         Inbox::new(sender),
@@ -97,10 +100,10 @@ async fn open(config: &Config, id: u64, port: u16) -> TestServer {
     TestServer { quorum, events, port, snapshot_bytes }
 }
 
-fn receive(snapshot_bytes: Rc<RefCell<Vec<u8>>>) -> IncomingSnapshot {
+fn receive(snapshot_bytes: Arc<SerialCell<Vec<u8>>>) -> IncomingSnapshot {
     let (bytes, mut received) = mpsc::channel::<Bytes>(1);
     let (sender, progress) = mpsc::channel(1);
-    spawn_local(async move {
+    spawn(async move {
         while let Some(chunk) = received.recv().await {
             let end = chunk.iter().position(|&byte| byte == SNAPSHOT_END);
             let consumed = end.map_or(chunk.len(), |end| end + 1);
@@ -318,7 +321,7 @@ fn slow_snapshot_reports_progress() {
         );
         two.quorum.flush();
         // Keep sending chunks until progress is reported.
-        let producer = spawn_local(async move {
+        let producer = spawn(async move {
             while chunk_tx.send(Ok(Bytes::from_static(&[7; 10]))).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }

@@ -47,7 +47,7 @@ pub(super) fn streamed_body(
     let (frames, mut receiver) = mpsc::channel(1);
     // The body is not polled while the client does not read. A separate task can still release the
     // view.
-    runtime::task::spawn(async move {
+    runtime::threads::spawn_parallel(async move {
         let mut sink = BodySink { frames, ctx: &ctx };
         let bytes = response.message_bytes;
         let sent = response.send(&ctx, &mut sink).await;
