@@ -1,55 +1,13 @@
 //! Requests served from the index alone. Reading large values only to discard them would stall the
 //! member.
 
+use crate::counting_store::CountingStore;
 use crate::kit::{all, bytes, delete, put, txn};
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Command, FreezableValueStore, KeyChange, KeyValue, Keyspace, KeyspaceResponse,
-    LeaseGrantRequest, MemoryValues, Op, OpResult, PutRequest, Query, RangeRequest, RangeResult,
-    ReadValues, Revision, SortOrder, SortTarget, ValueStore,
+    Command, KeyValue, Keyspace, KeyspaceResponse, LeaseGrantRequest, Op, OpResult, PutRequest,
+    Query, RangeRequest, RangeResult, SortOrder, SortTarget,
 };
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-/// An in-memory value store that counts reads.
-#[derive(Clone, Default)]
-struct CountingStore {
-    values: MemoryValues,
-    read_count: Arc<AtomicUsize>,
-}
-
-impl ReadValues for CountingStore {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.read_count.fetch_add(1, Relaxed);
-        self.values.get(at)
-    }
-
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from).inspect(|_| _ = self.read_count.fetch_add(1, Relaxed))
-    }
-}
-
-impl ValueStore for CountingStore {
-    fn put(&mut self, at: Revision, change: KeyChange) {
-        self.values.put(at, change);
-    }
-
-    fn remove(&mut self, at: Revision) {
-        self.values.remove(at);
-    }
-
-    fn bytes(&self) -> u64 {
-        self.values.bytes()
-    }
-}
-
-impl FreezableValueStore for CountingStore {
-    type Frozen = CountingStore;
-
-    fn freeze(&self) -> CountingStore {
-        self.clone()
-    }
-}
 
 fn apply(machine: &mut Keyspace<CountingStore>, command: Command) -> KeyspaceResponse {
     let Position { epoch, index } = machine.applied();
@@ -68,9 +26,9 @@ fn count_reads<T>(
     machine: &mut Keyspace<CountingStore>,
     work: impl FnOnce(&mut Keyspace<CountingStore>) -> T,
 ) -> (T, usize) {
-    machine.values().read_count.store(0, Relaxed);
+    machine.values().take_reads();
     let result = work(machine);
-    (result, machine.values().read_count.load(Relaxed))
+    (result, machine.values().take_reads())
 }
 
 /// Revisions 2 to 9: put a to f, some with leases, then move b to another lease and delete c.

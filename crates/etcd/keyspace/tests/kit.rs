@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use consensus::{Position, StateMachine};
 use keyspace::{
-    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, DeferredResponse,
-    DeleteRangeRequest, DeleteRangeResult, KeyspaceError, KeyspaceResponse, KeyspaceResult,
-    LeaseGrantRequest, MemoryValues, Op, PutRequest, PutResult, Query, RangeRequest, RangeResult,
-    ReadView, TxnRequest, TxnResult,
+    Command, CompactRequest, Compare, CompareFieldAndValue, CompareOperator, CreateWatchRequest,
+    DeferredResponse, DeleteRangeRequest, DeleteRangeResult, KeyspaceError, KeyspaceResponse,
+    KeyspaceResult, LeaseGrantRequest, MemoryValues, Op, PutRequest, PutResult, Query,
+    RangeRequest, RangeResult, ReadView, TxnRequest, TxnResult,
 };
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -28,6 +28,15 @@ pub(crate) fn range(key: &str, range_end: &str) -> RangeRequest {
 /// A range over all keys.
 pub(crate) fn all() -> RangeRequest {
     range("\0", "\0")
+}
+
+pub(crate) fn watch(key: &str, range_end: &str, start_revision: i64) -> CreateWatchRequest {
+    CreateWatchRequest {
+        key: bytes(key),
+        range_end: bytes(range_end),
+        start_revision,
+        ..CreateWatchRequest::default()
+    }
 }
 
 pub(crate) fn compare(

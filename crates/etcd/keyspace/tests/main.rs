@@ -6,6 +6,7 @@ mod check;
 mod clocks;
 mod compaction;
 mod cost;
+mod counting_store;
 mod gaps;
 mod hashes;
 mod incremental;

@@ -1,64 +1,15 @@
 //! The cost of watches follows the events that they deliver. The tests count the changes that are
 //! read from the value store.
 
-use crate::kit::{bytes, delete, put};
+use crate::counting_store::CountingStore;
+use crate::kit::{delete, put, watch};
 use consensus::{Instant, Position, StateMachine};
 use keyspace::{
-    Command, CompactRequest, CreateWatchRequest, FreezableValueStore, KeyChange, Keyspace,
-    KeyspaceError, MemoryValues, Op, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
-    WatchDispatcher, WatchEvent, WatchPayload, WatchResponse, WatchServerSettings,
+    Command, CompactRequest, CreateWatchRequest, Keyspace, KeyspaceError, Op, Revision, StreamId,
+    TxnRequest, WatchDispatcher, WatchEvent, WatchPayload, WatchResponse, WatchServerSettings,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-
-/// A value store that counts the changes read, also by its views.
-#[derive(Clone, Default)]
-struct CountingStore {
-    values: MemoryValues,
-    reads: Arc<AtomicUsize>,
-    /// The last revision that is treated as on disk.
-    cold: i64,
-}
-
-impl ReadValues for CountingStore {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.reads.fetch_add(1, Relaxed);
-        self.values.get(at)
-    }
-
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from).inspect(|_| {
-            self.reads.fetch_add(1, Relaxed);
-        })
-    }
-}
-
-impl ValueStore for CountingStore {
-    fn put(&mut self, at: Revision, change: KeyChange) {
-        self.values.put(at, change);
-    }
-
-    fn remove(&mut self, at: Revision) {
-        self.values.remove(at);
-    }
-
-    fn is_in_memory(&self, from: i64) -> bool {
-        from > self.cold
-    }
-
-    fn bytes(&self) -> u64 {
-        self.values.bytes()
-    }
-}
-
-impl FreezableValueStore for CountingStore {
-    type Frozen = CountingStore;
-
-    fn freeze(&self) -> CountingStore {
-        self.clone()
-    }
-}
 
 struct Member {
     keyspace: Keyspace<CountingStore>,
@@ -113,13 +64,13 @@ impl Member {
 
     /// Runs one loop iteration, and consumes its responses.
     fn iterate(&mut self, cost: &mut Cost) -> Vec<WatchResponse> {
-        self.keyspace.values().reads.store(0, Relaxed);
+        self.keyspace.values().take_reads();
         self.watches.advance(Instant::ZERO, &self.keyspace);
         if let Some(request) = self.watches.replay(&self.keyspace) {
             cost.pages += 1;
             self.watches.on_page_read(&self.keyspace, request.read(&self.keyspace.read_view()));
         }
-        cost.reads += self.keyspace.values().reads.load(Relaxed);
+        cost.reads += self.keyspace.values().take_reads();
 
         let responses: Vec<_> = self.watches.responses().collect();
         for (stream, response) in &responses {
@@ -139,15 +90,6 @@ impl Member {
         }
         self.watches.check_invariants();
         cost
-    }
-}
-
-fn watch(key: &str, range_end: &str, start_revision: i64) -> CreateWatchRequest {
-    CreateWatchRequest {
-        key: bytes(key),
-        range_end: bytes(range_end),
-        start_revision,
-        ..CreateWatchRequest::default()
     }
 }
 

@@ -1,14 +1,13 @@
 //! Watch semantics. Client-visible behavior follows etcd (server/etcdserver/api/v3rpc/watch.go,
 //! server/mvcc). Flow control and scheduling are specific to Quorate.
 
-use crate::kit::{Machine, bytes, delete, put};
+use crate::counting_store::CountingStore;
+use crate::kit::{Machine, delete, put, watch};
 use consensus::{Instant, Position, StateMachine};
-use core::cell::Cell;
 use core::time::Duration;
 use keyspace::{
-    Command, CreateWatchRequest, KeyChange, Keyspace, MemoryValues, Op, ReadValues, Revision,
-    StreamId, TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchRejection, WatchResponse,
-    WatchServerSettings,
+    Command, CreateWatchRequest, KeyChange, Keyspace, Op, StreamId, TxnRequest, WatchDispatcher,
+    WatchPayload, WatchRejection, WatchResponse, WatchServerSettings,
 };
 
 const ONE: StreamId = StreamId(1);
@@ -67,38 +66,6 @@ impl Member {
     }
 }
 
-/// A value store that counts point reads.
-#[derive(Default)]
-struct CountingStore {
-    values: MemoryValues,
-    gets: Cell<usize>,
-}
-
-impl ReadValues for CountingStore {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.gets.set(self.gets.get() + 1);
-        self.values.get(at)
-    }
-
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from)
-    }
-}
-
-impl ValueStore for CountingStore {
-    fn put(&mut self, at: Revision, change: KeyChange) {
-        self.values.put(at, change);
-    }
-
-    fn remove(&mut self, at: Revision) {
-        self.values.remove(at);
-    }
-
-    fn bytes(&self) -> u64 {
-        self.values.bytes()
-    }
-}
-
 impl Default for Member {
     fn default() -> Member {
         Member::new(WatchServerSettings::default())
@@ -131,15 +98,6 @@ fn summarize(response: &WatchResponse) -> String {
         }
     };
     format!("{}@{}: {payload}", response.watch_id, response.revision)
-}
-
-fn watch(key: &str, range_end: &str, start_revision: i64) -> CreateWatchRequest {
-    CreateWatchRequest {
-        key: bytes(key),
-        range_end: bytes(range_end),
-        start_revision,
-        ..CreateWatchRequest::default()
-    }
 }
 
 #[test]
@@ -452,13 +410,13 @@ fn prev_kv_reads_are_bounded_by_window() {
     let mut watches = WatchDispatcher::new(keyspace.revision(), WatchServerSettings::default(), 7);
     watches.open(Instant::ZERO, ONE);
     watches.create(Instant::ZERO, ONE, CreateWatchRequest { prev_kv: true, ..watch("", "\0", 42) });
-    keyspace.values().gets.set(0);
+    keyspace.values().take_gets();
     while watches.deadline() == Instant::ZERO {
         assert_eq!(watches.replay(&keyspace), None);
     }
     let mut revisions = Vec::new();
     loop {
-        let gets = keyspace.values().gets.replace(0);
+        let gets = keyspace.values().take_gets();
         assert!(gets < 12, "{gets} values read in one batch");
         let mut consumed = 0;
         for (_, response) in watches.responses() {

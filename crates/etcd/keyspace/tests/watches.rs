@@ -4,60 +4,17 @@
 //! them later or installs the leader's snapshot. All but its most recent history is "on disk", so
 //! pages arrive late, after compactions and sweeps. Clients read at random times.
 
+use crate::counting_store::CountingStore;
 use crate::kit::{bytes, delete, put};
 use bytes::Bytes;
 use consensus::{Instant, Position, Restore, Rng, StateMachine};
 use core::time::Duration;
 use keyspace::{
-    Command, CompactRequest, CreateWatchRequest, EventList, FreezableValueStore, KeyChange,
-    KeyRange, KeyValue, Keyspace, MemoryValues, Op, PageRequest, ReadValues, Revision, StreamId,
-    TxnRequest, ValueStore, WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
+    Command, CompactRequest, CreateWatchRequest, EventList, KeyChange, KeyRange, KeyValue,
+    Keyspace, Op, PageRequest, ReadValues, Revision, StreamId, TxnRequest, ValueStore,
+    WatchDispatcher, WatchPayload, WatchResponse, WatchServerSettings,
 };
-use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
-
-/// A value store that treats revisions up to `cold` as on disk.
-#[derive(Default)]
-struct Store {
-    values: MemoryValues,
-    cold: Cell<i64>,
-}
-
-impl ReadValues for Store {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.values.get(at)
-    }
-
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.values.scan(from)
-    }
-}
-
-impl ValueStore for Store {
-    fn put(&mut self, at: Revision, change: KeyChange) {
-        self.values.put(at, change);
-    }
-
-    fn remove(&mut self, at: Revision) {
-        self.values.remove(at);
-    }
-
-    fn is_in_memory(&self, from: i64) -> bool {
-        from > self.cold.get()
-    }
-
-    fn bytes(&self) -> u64 {
-        self.values.bytes()
-    }
-}
-
-impl FreezableValueStore for Store {
-    type Frozen = MemoryValues;
-
-    fn freeze(&self) -> MemoryValues {
-        self.values.clone()
-    }
-}
 
 /// A key change and the version that it replaced.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,7 +59,7 @@ struct World {
     options: WatchServerSettings,
     now: Instant,
     leader: Keyspace,
-    member: Keyspace<Store>,
+    member: Keyspace<CountingStore>,
     /// Entries that the member has not applied yet.
     log: VecDeque<(Position, Command)>,
     /// All events so far.
@@ -258,8 +215,8 @@ impl World {
         self.watches.check_invariants();
         self.member.sweep(self.rng.below(8) as usize);
         // The dispatcher has processed these revisions, so they may be evicted from memory.
-        let values = self.member.values();
-        values.cold.set(values.cold.get().max(head - self.rng.below(6) as i64));
+        let values = self.member.values_mut();
+        values.cold = values.cold.max(head - self.rng.below(6) as i64);
     }
 
     /// Delivers a page, possibly after further writes and sweeps.
@@ -285,13 +242,10 @@ impl World {
         let chunks: Vec<Bytes> =
             std::iter::from_fn(|| self.leader.snapshot_chunk(&mut cursor, 1000)).collect();
         self.leader.end_snapshot(cursor);
-        let cold = self.member.values().cold.get();
+        let cold = self.member.values().cold;
         self.member = Keyspace::restore(&mut chunks.into_iter()).unwrap();
-        self.member.values().cold.set(if self.rng.one_in(1, 2) {
-            self.member.revision()
-        } else {
-            cold
-        });
+        self.member.values_mut().cold =
+            if self.rng.one_in(1, 2) { self.member.revision() } else { cold };
         self.log.clear();
         for watcher in self.clients.values_mut().flat_map(|client| client.watchers.values_mut()) {
             watcher.may_lag = true;
