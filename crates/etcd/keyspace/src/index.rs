@@ -11,6 +11,9 @@ use crate::value_length::ValueLength;
 use crate::{KeyRange, Revision};
 use bytes::Bytes;
 
+/// Number of consecutive keys with nothing to prune after which a sweep stops editing leaves.
+const SWEPT_KEYS_MAX: usize = 8;
+
 /// The key index. Keys are copied, so that a small key does not keep a large request message alive.
 ///
 /// Clones are cheap and unaffected by later changes.
@@ -48,9 +51,10 @@ impl Index {
         self.keys.get(key).map(|(_, history)| history)
     }
 
-    /// The index's copy of a key, with its history.
-    pub(crate) fn entry(&self, key: &[u8]) -> Option<&(Bytes, KeyHistory)> {
-        self.keys.get(key)
+    /// Returns a function that finds the index's copy of a key, with its history. It is faster if
+    /// a key is near the previous one.
+    pub(crate) fn finder<'a>(&'a self) -> impl FnMut(&Bytes) -> Option<&'a (Bytes, KeyHistory)> {
+        self.keys.finder()
     }
 
     /// The history of each key in `range`, in order.
@@ -187,19 +191,35 @@ impl Index {
         budget: &mut usize,
         mut on_pruned: impl FnMut(Revision),
     ) -> Option<Bytes> {
-        // Counts need no update: a removed key has not existed since the compaction, and earlier
-        // revisions are unreadable.
-        self.walk(KeyRange::Span(from, end), false, &mut |_, history, _| {
+        let mut from = from.clone();
+        loop {
+            // An edit copies each leaf that a view shares, so pass the swept keys without one.
+            let (key, _) = self.range(KeyRange::Span(&from, end)).find(|(_, history)| {
+                let is_passed = *budget > 0 && history.is_swept(compacted);
+                *budget -= usize::from(is_passed);
+                !is_passed
+            })?;
+            from = key.clone();
             if *budget == 0 {
-                return PruneOutcome::Incomplete;
+                return Some(from);
             }
-            let before = *budget;
-            let outcome = history.prune(compacted, budget, &mut on_pruned);
-            // Charge for the visit only if nothing was pruned, so that a budget of one makes
-            // progress.
-            *budget -= usize::from(*budget == before);
-            outcome
-        })
+
+            // Counts need no update: a removed key has not existed since the compaction, and
+            // earlier revisions are unreadable.
+            let mut swept_keys = 0;
+            from = self.walk(KeyRange::Span(&from, end), false, &mut |_, history, _| {
+                if *budget == 0 || swept_keys == SWEPT_KEYS_MAX {
+                    return PruneOutcome::Incomplete;
+                }
+                swept_keys = if history.is_swept(compacted) { swept_keys + 1 } else { 0 };
+                let before = *budget;
+                let outcome = history.prune(compacted, budget, &mut on_pruned);
+                // Charge for the visit only if nothing was pruned, so that a budget of one makes
+                // progress.
+                *budget -= usize::from(*budget == before);
+                outcome
+            })?;
+        }
     }
 
     /// Calls `visit` on each history in `range`, in order. Its result keeps the key, removes it, or
@@ -358,6 +378,20 @@ mod tests {
             let range = KeyRange::Span(&first, Some(&end));
             assert_eq!(rebuilt.count(range, at), naive_count(&index, range, at), "at {at}");
         }
+    }
+
+    #[test]
+    fn prune_copies_only_the_leaves_near_its_changes() {
+        let mut index = Index::default();
+        for (main, number) in (2..).zip((0..10_000).chain([100, 5_000])) {
+            index.put(&key(number), Revision::new(main, 0), 0, 0);
+        }
+        let view = index.clone();
+        let mut pruned = 0;
+        index.prune(20_000, &Bytes::new(), None, &mut { usize::MAX }, |_| pruned += 1);
+
+        let copied = index.all().zip(view.all()).filter(|(new, old)| !core::ptr::eq(*new, *old));
+        assert!(pruned == 2 && copied.count() < 200);
     }
 
     #[test]

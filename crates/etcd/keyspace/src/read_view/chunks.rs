@@ -99,6 +99,14 @@ impl<V: ReadValues> ReadView<V> {
     ) -> Result<(KeyspaceResponse, Vec<RangeCursor>), KeyspaceError> {
         let mut cursors = Vec::new();
         let mut begin = |request: &RangeRequest| {
+            // A single key needs no cursor, and only one lookup.
+            if request.range_end.is_empty() && !request.keys_only && bytes > 0 {
+                let response = self.view().range(request)?;
+                bytes = bytes.saturating_sub(kvs_bytes(response.kvs.iter()));
+                cursors.push(RangeCursor::done());
+                return Ok(response);
+            }
+
             self.view().check_outside_gaps(request)?;
             let at = self.view().revision_to_read(request.revision)?;
             let upto = Revision::end_of(at);
@@ -336,7 +344,7 @@ impl<V: ReadValues> ReadView<V> {
                 resume_key = Some(next);
                 &mut self.index.live(KeyRange::Span(&span.0, span.1.as_ref()), upto.oldest_read())
             }
-            RemainingKeys::Listed(keys) => &mut core::iter::from_fn(move || keys.next(&self.index)),
+            RemainingKeys::Listed(keys) => &mut keys.resume(&self.index),
             RemainingKeys::Merged(runs) => &mut runs.resume(&self.index, upto, V::maybe_yield),
             RemainingKeys::Unsorted(..) => unreachable!("the range was just sorted"),
         };

@@ -71,11 +71,17 @@ impl ListedKeys {
         (ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.len())
     }
 
-    /// The next key and its history.
-    pub(super) fn next<'a>(&mut self, index: &'a Index) -> Option<&'a (Bytes, KeyHistory)> {
-        let key = self.keys.get(self.consumed)?;
-        self.consumed += 1;
-        Some(index.entry(key).expect("view contains every key of a readable revision"))
+    /// Consumes keys in response order. A later call continues after the last key returned.
+    pub(super) fn resume<'a>(
+        &mut self,
+        index: &'a Index,
+    ) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
+        let mut find = index.finder();
+        core::iter::from_fn(move || {
+            let key = self.keys.get(self.consumed)?;
+            self.consumed += 1;
+            Some(find(key).expect("view contains every key of a readable revision"))
+        })
     }
 
     /// Memory used by the list.

@@ -3,7 +3,7 @@
 //! Each subtree stores its live count and the revision since which that count is valid. Counting
 //! descends into a subtree only for an earlier revision, or if a range boundary falls inside it.
 
-use super::{Node, SharedMap, child_for};
+use super::{Node, SharedMap, child_for, partition_point};
 use core::ops::AddAssign;
 
 /// Entries of a leaf, and the next leaf's lower bound.
@@ -101,7 +101,7 @@ impl<K: Ord, V: Counted> Node<K, V> {
     ) -> Option<LeafAndNext<'a, K, V>> {
         match self {
             Node::Leaf(entries) => {
-                let rest = &entries[entries.partition_point(|(other, _)| other < key)..];
+                let rest = &entries[partition_point(entries, |(other, _)| other < key)..];
                 (!rest.is_empty()).then_some((rest, next))
             }
             Node::Branch(children) => (child_for(children, key)..children.len())
@@ -124,7 +124,7 @@ impl<K: Ord, V: Counted> Node<K, V> {
         match self {
             Node::Leaf(entries) => {
                 *leaf_budget = leaf_budget.checked_sub(1)?;
-                let position = |bound: &K| entries.partition_point(|(key, _)| key < bound);
+                let position = |bound: &K| partition_point(entries, |(key, _)| key < bound);
                 let within =
                     &entries[start.map_or(0, position)..end.map_or(entries.len(), position)];
                 Some(within.iter().filter(|(_, value)| value.is_live_at(at)).count() as i64)

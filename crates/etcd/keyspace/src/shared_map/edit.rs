@@ -1,6 +1,6 @@
 //! Edits the map one leaf at a time, then splits full nodes and merges small ones.
 
-use super::{Child, Counted, LiveCount, Node, SPLIT_THRESHOLD, SharedMap, child_for};
+use super::{Child, Counted, LiveCount, Node, SPLIT_THRESHOLD, SharedMap, child_for, position};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -73,11 +73,7 @@ impl<K: Ord + Clone, V: Counted> Node<K, V> {
             Node::Leaf(entries) => {
                 // Fast path for appends, since revisions are inserted in order.
                 let is_last = next.is_none() && entries.last().is_none_or(|(last, _)| last < key);
-                let found = if is_last {
-                    Err(entries.len())
-                } else {
-                    entries.binary_search_by(|(other, _)| other.cmp(key))
-                };
+                let found = if is_last { Err(entries.len()) } else { position(entries, key) };
                 let (Ok(at) | Err(at)) = found;
                 change(LeafMut { entries, at, has_key: found.is_ok(), next, count_delta });
                 at

@@ -37,6 +37,8 @@ fn assert_matches_model(
 ) {
     let copied = |(&key, &value): (&u64, &CountedSince)| (key, value);
     assert_eq!(map.get(&key).copied(), model.get_key_value(&key).map(copied));
+    let mut find = map.finder();
+    assert!((key..key + 50).rev().chain([end]).all(|key| find(&key) == map.get(&key)));
     assert_eq!(map.first().copied(), model.first_key_value().map(copied));
     assert_eq!(map.floor(&key).copied(), model.range(..=key).next_back().map(copied));
     assert!(map.iter_from(&key).copied().eq(model.range(key..).map(copied)));
