@@ -13,6 +13,7 @@
 //!   A first entry at position zero holds the manifest. Version 0.3.0 skips it, like any entry before its base snapshot.
 //! ```
 
+use crate::store::OBJECT_BYTES_MAX;
 use crate::{Store, StoreError};
 use archivist::{Manifest, Mark, Moment, Segment, SegmentName, StateHash};
 use bytes::{Buf, BufMut, Bytes};
@@ -81,9 +82,9 @@ fn decode_object(name: &str, object: &Bytes) -> Result<Bytes, ReadError> {
 }
 
 fn decompress(compressed: &[u8]) -> Option<Bytes> {
-    snap::raw::decompress_len(compressed)
-        .ok()
-        .filter(|length| *length <= compressed.len() * COMPRESSION_RATIO_MAX)?;
+    snap::raw::decompress_len(compressed).ok().filter(|length| {
+        *length <= OBJECT_BYTES_MAX.min(compressed.len() * COMPRESSION_RATIO_MAX)
+    })?;
     snap::raw::Decoder::new().decompress_vec(compressed).ok().map(Bytes::from)
 }
 

@@ -28,6 +28,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use variables::Variables;
 
+/// Maximum size of an object, and of its payload. One has about 8 MiB, or a single larger entry, and
+/// no Raft message carries more than 512 MiB.
+pub(crate) const OBJECT_BYTES_MAX: usize = 1 << 30;
+
 /// An opaque token for the state of an object. Equal contents may have the same version.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Version(pub String);

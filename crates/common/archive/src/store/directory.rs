@@ -1,6 +1,7 @@
 //! An archive in a directory.
 
-use super::{Store, StoreError, Version, digest};
+use super::error::ObjectTooLarge;
+use super::{OBJECT_BYTES_MAX, Store, StoreError, Version, digest};
 use archivist::Manifest;
 use bytes::Bytes;
 use rustix::fs::{Mode, OFlags};
@@ -247,7 +248,7 @@ impl Directory {
     }
 
     fn read(&self, name: &str) -> io::Result<Option<Bytes>> {
-        self.unless_deleted(|| fs::read(self.root.join(name)).map(Bytes::from))
+        self.unless_deleted(|| read_object(&self.root.join(name)))
     }
 
     /// The paths of the files below `dir`, relative to the root.
@@ -401,6 +402,19 @@ fn retry_while<T>(
     operation()
 }
 
+fn read_object(path: &Path) -> io::Result<Bytes> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    if length > OBJECT_BYTES_MAX as u64 {
+        return Err(io::Error::new(ErrorKind::FileTooLarge, ObjectTooLarge));
+    }
+
+    // A device has no length, and perhaps no end.
+    let mut contents = Vec::with_capacity(length as usize);
+    file.take(OBJECT_BYTES_MAX as u64).read_to_end(&mut contents)?;
+    Ok(contents.into())
+}
+
 fn is_deleted(error: &io::Error) -> bool {
     error.kind() == ErrorKind::NotFound || is_stale(error)
 }
@@ -546,6 +560,13 @@ mod tests {
             let metadata = fs::metadata(store.root.join(name)).unwrap();
             assert_eq!((metadata.uid(), metadata.mode() & 0o077), (owner, 0), "{name}");
         }
+    }
+
+    #[test]
+    fn oversized_object_is_rejected() {
+        let (_dir, store) = open();
+        File::create(store.root.join("a")).unwrap().set_len(OBJECT_BYTES_MAX as u64 + 1).unwrap();
+        assert!(store.get("a").unwrap_err().to_string().contains("limit of 1 GiB"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The errors of an archive's storage. Their messages contain no credentials.
 
+use super::OBJECT_BYTES_MAX;
 use super::failure::Failure;
 use http::uri::InvalidUri;
 use std::error::Error;
@@ -23,6 +24,14 @@ pub enum StoreError {
     #[error("cannot {action} {url}: {error}")]
     Bucket { action: &'static str, url: String, error: Box<dyn Error + Send + Sync> },
 }
+
+/// An object exceeds [`OBJECT_BYTES_MAX`].
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the object exceeds the limit of {} GiB; check that only Quorate writes to the archive",
+    OBJECT_BYTES_MAX >> 30
+)]
+pub(super) struct ObjectTooLarge;
 
 /// An invalid [`Location`](super::Location). The message omits the text, which may contain
 /// credentials.

@@ -5,12 +5,15 @@
 //! their byte counts and a socket option; with reqwest's timeouts, a slow upload would fail like a
 //! stalled one.
 
+use super::OBJECT_BYTES_MAX;
 use super::clock::ServerClock;
 use super::connector::Connector;
+use super::error::ObjectTooLarge;
 use super::failure::{self, Failure, Kind};
 use super::progress::Progress;
 use super::proxy::{Proxies, is_https};
 use async_trait::async_trait;
+use bytes::Bytes;
 use http::header::{AGE, AUTHORIZATION, CONTENT_LENGTH, DATE, ETAG, PROXY_AUTHORIZATION};
 use http::{HeaderValue, Method, StatusCode};
 use http_body_util::BodyExt;
@@ -87,7 +90,8 @@ impl Transport {
         let received = Instant::now();
         let (mut head, body) = response.into_parts();
         self.has_responded.fetch_or(head.status.is_success() || !is_forwarded, Ordering::Relaxed);
-        let body = progress.wait(body.collect()).await?.to_bytes();
+        let body = progress.wait(read_body(body, OBJECT_BYTES_MAX)).await?;
+        let body = body.ok_or_else(|| Failure::permanent(ObjectTooLarge))?;
 
         // An error without a code may come from a proxy, and a response with an age comes from a
         // cache.
@@ -176,6 +180,19 @@ impl Transport {
     }
 }
 
+/// Returns `None` if the body exceeds `bytes_max`.
+async fn read_body<B: BodyExt<Data = Bytes> + Unpin>(
+    mut body: B,
+    bytes_max: usize,
+) -> Result<Option<Bytes>, B::Error> {
+    let mut contents = Vec::new();
+    while body.size_hint().lower().saturating_add(contents.len() as u64) <= bytes_max as u64 {
+        let Some(frame) = body.frame().await else { return Ok(Some(contents.into())) };
+        contents.extend_from_slice(&frame?.into_data().unwrap_or_default());
+    }
+    Ok(None)
+}
+
 /// The library takes a page without a token for the last one. Objects that are not listed would
 /// then count as lost.
 fn check_continuation(page: &str) -> Result<(), Failure> {
@@ -202,4 +219,20 @@ fn container_token() -> Result<Option<HeaderValue>, Failure> {
     let token = HeaderValue::from_str(token.trim())
         .map_err(|_| Failure::permanent("the authorization token contains a control character"))?;
     Ok((!token.is_empty()).then_some(token))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http_body_util::Full;
+
+    #[tokio::test]
+    async fn body_may_have_exactly_the_limit() {
+        let body = || Full::new(Bytes::from("abc"));
+        assert_eq!(read_body(body(), 3).await, Ok(Some("abc".into())));
+        assert_eq!(read_body(body(), 2).await, Ok(None));
+
+        // This body does not announce its length.
+        assert_eq!(read_body(body().map_frame(|frame| frame), 2).await, Ok(None));
+    }
 }
