@@ -37,6 +37,7 @@ mod frames;
 mod hosts;
 mod http;
 mod issue;
+mod iterations;
 mod jks;
 mod known_peers;
 mod material;

@@ -1,6 +1,7 @@
 //! Parses PEM files with OpenSSL, tolerating different encodings and line endings.
 
 use super::certificate::Certificate;
+use super::iterations::{self, TooManyIterations};
 use super::pkcs12::load_legacy_ciphers;
 use openssl::error::ErrorStack;
 use openssl::pkey::{PKey, Private, Public};
@@ -29,6 +30,8 @@ pub(crate) enum PemError {
     NoPassword,
     #[error("wrong password, or corrupt private key")]
     WrongPassword,
+    #[error(transparent)]
+    Iterations(#[from] TooManyIterations),
 }
 
 /// Removes byte order marks, UTF-16 padding, indentation and blank lines. PEM itself is ASCII.
@@ -98,6 +101,7 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     }
     if is_encrypted {
         load_legacy_ciphers();
+        check_iterations(&text)?;
     }
     let password_callback = |buffer: &mut [u8]| {
         let length = password.len().min(buffer.len());
@@ -112,6 +116,14 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
         } else {
             PemError::NoKey
         }
+    })
+}
+
+fn check_iterations(text: &str) -> Result<(), TooManyIterations> {
+    text.split("-----BEGIN ENCRYPTED PRIVATE KEY-----").skip(1).try_for_each(|block| {
+        let base64 = block.split_once('-').map_or(block, |(base64, _)| base64);
+        let der = openssl::base64::decode_block(&base64.replace(char::is_whitespace, ""));
+        iterations::check_algorithms(&der.unwrap_or_default())
     })
 }
 

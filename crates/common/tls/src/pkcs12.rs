@@ -1,8 +1,8 @@
 //! PKCS12 (RFC 7292), which keytool has written since Java 9. OpenSSL parses and decrypts it.
 
 use super::certificate::is_issuer_candidate;
-use super::ffi;
 use super::store::{KeyStoreContents, KeyStoreError};
+use super::{ffi, iterations};
 use openssl::error::ErrorStack;
 use openssl::pkcs12::{ParsedPkcs12_2, Pkcs12};
 use openssl::provider::Provider;
@@ -14,6 +14,9 @@ pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, Key
     load_legacy_ciphers();
     let c_password = CString::new(password).map_err(|_| KeyStoreError::NulInPassword)?;
     let store = Pkcs12::from_der(bytes).map_err(|_| KeyStoreError::CorruptPkcs12)?;
+    iterations::check_mac(bytes)?;
+    iterations::check_algorithms(bytes)?;
+
     let parsed = store.parse2(password).map_err(|_| match password {
         "" => KeyStoreError::NoPassword,
         _ => KeyStoreError::WrongPassword,

@@ -1,6 +1,7 @@
 //! Java key stores: many certificates and keys in one file, protected by a password.
 
 use super::error::TlsSetupError;
+use super::iterations::TooManyIterations;
 use super::{jks, pkcs12};
 use openssl::error::ErrorStack;
 use std::fmt;
@@ -104,6 +105,8 @@ pub enum KeyStoreError {
     WrongPassword,
     #[error("password contains a NUL byte; save the password file as UTF-8")]
     NulInPassword,
+    #[error(transparent)]
+    Iterations(#[from] TooManyIterations),
 }
 
 impl KeyStoreContents {

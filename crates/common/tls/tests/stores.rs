@@ -123,6 +123,16 @@ fn store_errors_name_the_file() {
 }
 
 #[test]
+fn excessive_iteration_count_is_rejected() {
+    // Each file names 10,000,001 iterations in one place.
+    for name in ["slow.pem", "slow-key.p12", "slow-old-key.p12", "slow-mac.p12"] {
+        let settings = settings(&fixture(name), &fixture("trusted.jks"), "secret");
+        let message = acceptor(settings).unwrap_err().to_string();
+        assert!(message.contains(name) && message.contains("iteration count"), "{message}");
+    }
+}
+
+#[test]
 fn missing_password_is_named() {
     for name in ["server.jks", "server.p12"] {
         let mut settings = settings(&fixture(name), &fixture("trusted.p12"), "secret");
