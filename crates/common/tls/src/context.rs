@@ -68,8 +68,9 @@ impl TlsContext {
             }
             // A resumed session would skip the verification, and a ticket does not hold the chain.
             builder.set_options(SslOptions::NO_TICKET);
-            builder.set_num_tickets(0)?;
         }
+        // Go issues one ticket too. OpenSSL's default is two.
+        builder.set_num_tickets(usize::from(verifier.is_none()))?;
         let policy = settings.policy;
         let protocols = settings.application_protocols;
         builder.set_servername_callback(move |ssl, _| {
