@@ -10,7 +10,7 @@
 //! revision and linearizable reads wait. The reads within a command are left to the member that
 //! has its client (`deferred`).
 
-use crate::expiry::STALL_THRESHOLD;
+use crate::expiry::{EXTENSION_MAX, STALL_THRESHOLD};
 use crate::txn::TxnCursor;
 use crate::write::{DeletionProgress, WriteInProgress};
 use crate::{
@@ -28,7 +28,7 @@ pub(crate) struct UnfinishedCommand {
     position: Position,
     /// The number of live keys before the command.
     pub(crate) key_count: u64,
-    started_at: Instant,
+    pub(crate) started_at: Instant,
     /// The revision of the next change.
     at: Revision,
     work: RemainingWork,
@@ -59,12 +59,14 @@ impl<V: ValueStore> Keyspace<V> {
     }
 
     /// Whether no lease may expire, because an unfinished command blocks keep-alives. Comparisons
-    /// count only once they take long enough to extend the leases.
+    /// count only once they take long enough to extend the leases. A series of commands suspends a
+    /// timer for a limited time.
     pub(crate) fn suspends_expiry(&self) -> bool {
-        let is_stall = |command: &UnfinishedCommand| {
-            self.expiry.now().since(command.started_at) >= STALL_THRESHOLD
-        };
-        self.has_partial_changes() || self.unfinished.as_ref().is_some_and(is_stall)
+        let Some(command) = &self.unfinished else { return false };
+        let now = self.expiry.now();
+        let is_stall = now.since(command.started_at) >= STALL_THRESHOLD;
+        (is_stall || self.has_partial_changes())
+            && now.since(self.expiry.deadline()) < EXTENSION_MAX
     }
 
     pub(crate) fn assert_can_apply(&self, position: Position) {
@@ -150,7 +152,6 @@ impl<V: ValueStore> Keyspace<V> {
             self.expiry.on_revoked(id);
         }
         self.applied = position;
-        self.expiry.on_command_ended(started_at);
         Some(response)
     }
 

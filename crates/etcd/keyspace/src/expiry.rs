@@ -14,6 +14,10 @@
 //! for TTLs under five minutes: etcd#9888.) A healthy client renews every third of the TTL and
 //! causes no checkpoints.
 //!
+//! A keep-alive waits for all committed commands, so long commands extend the leases. That is
+//! limited for each lease, or a dead client would keep its locks under a sustained load. A live
+//! client stays within the limit, because its keep-alives restart the timer when they arrive.
+//!
 //! The generated commands are valid only in the current term: the replica proposes them, or drops
 //! them when the term ends.
 //!
@@ -50,6 +54,10 @@ pub(crate) const STALL_THRESHOLD: Duration = Duration::from_millis(100);
 /// Time for which a backlog of short commands may delay keep-alives without extending the leases.
 /// So leases still expire under a sustained load.
 const BACKLOG_TOLERANCE: Duration = Duration::from_millis(250);
+
+/// Maximum time by which long commands extend a lease after its last keep-alive has arrived. It
+/// exceeds the request timeout, after which a waiting client sends another.
+pub(crate) const EXTENSION_MAX: Duration = Duration::from_secs(20);
 
 /// Placeholder log index for a checkpoint that has not been proposed yet.
 const PENDING_CHECKPOINT: u64 = u64::MAX;
@@ -136,10 +144,12 @@ pub(crate) struct LeaseExpiryTracker {
 /// Commands that were applied without a pause. A keep-alive waits for all of them.
 #[derive(Clone, Copy, Debug)]
 struct Backlog {
-    /// When the last command ended.
-    ended_at: Instant,
-    /// The start of the time that has yet to extend the leases.
-    extends_from: Instant,
+    /// The last time at which a command was unfinished.
+    seen_at: Instant,
+    /// The time from which short commands extend the leases.
+    tolerated_until: Instant,
+    /// The end of the time that has extended the leases.
+    extended_until: Instant,
 }
 
 /// A leader's timers: one for each lease.
@@ -152,11 +162,16 @@ struct LeaseTimers {
     pending_revokes: BTreeMap<i64, u64>,
     /// Earliest time for the next batch.
     next_batch_at: Instant,
+    /// Total time for which commands have blocked keep-alives.
+    blocked: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct LeaseTimer {
+    /// Without the extension by long commands: see [`LeaseTimers::expires_at`].
     expires_at: Instant,
+    /// The value of [`LeaseTimers::blocked`] when the timer was started.
+    blocked_before: Duration,
     /// The lease's time in `schedule`. `None` if its revocation is pending.
     check_at: Option<Instant>,
     /// Log index of the lease's last checkpoint in this term, or [`PENDING_CHECKPOINT`] if it is
@@ -175,20 +190,27 @@ impl LeaseExpiryTracker {
         self.now
     }
 
-    /// Extends every lease by the time for which a command, or the backlog before it, has blocked
-    /// keep-alives.
-    pub(crate) fn on_command_ended(&mut self, started_at: Instant) {
-        let mut extends_from = match self.backlog {
-            Some(backlog) if backlog.ended_at == started_at => backlog.extends_from,
-            _ => started_at + BACKLOG_TOLERANCE,
+    /// Extends the leases by the time for which an unfinished command, or the backlog before it,
+    /// has blocked keep-alives.
+    pub(crate) fn on_command_unfinished(&mut self, started_at: Instant) {
+        let mut backlog = match self.backlog {
+            Some(backlog) if started_at <= backlog.seen_at => backlog,
+            _ => Backlog {
+                seen_at: started_at,
+                tolerated_until: started_at + BACKLOG_TOLERANCE,
+                extended_until: started_at,
+            },
         };
 
-        let stall = self.now.since(extends_from.min(started_at));
-        if stall >= STALL_THRESHOLD {
-            self.extend_all(stall);
-            extends_from = extends_from.max(self.now);
+        let blocked_since = backlog.tolerated_until.min(started_at).max(backlog.extended_until);
+        let stall = self.now.since(blocked_since);
+        if stall >= STALL_THRESHOLD
+            && let Some(timers) = &mut self.timers
+        {
+            timers.blocked += stall;
+            backlog.extended_until = self.now;
         }
-        self.backlog = Some(Backlog { ended_at: self.now, extends_from });
+        self.backlog = Some(Backlog { seen_at: self.now, ..backlog });
     }
 
     /// Extends every lease by the duration of a stall that blocked keep-alives.
@@ -305,16 +327,27 @@ impl LeaseExpiryTracker {
     /// Handles a keep-alive. The result is valid only if leadership is confirmed. `applied` is the
     /// last applied index.
     pub(crate) fn renew(&mut self, id: i64, stored: StoredLeaseTtl, applied: u64) -> Renewal {
+        let renewal = self.restart_timer(id, stored, applied);
+        self.counts.renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
+        renewal
+    }
+
+    /// Like `renew`, but does not count the renewal.
+    pub(crate) fn restart_timer(
+        &mut self,
+        id: i64,
+        stored: StoredLeaseTtl,
+        applied: u64,
+    ) -> Renewal {
         let Some(timers) = &mut self.timers else { return Renewal::NotLeader };
         let Some(&timer) = timers.by_lease.get(&id) else { return Renewal::NotLeader };
         // etcd's Renew waits for an expired lease to be revoked, whether or not the revocation has
         // been issued yet.
-        if timer.expired || timer.expires_at <= self.now {
+        if timer.expired || timers.expires_at(id) <= Some(self.now) {
             return Renewal::Expired;
         }
         // A lease with a pending revocation is not rescheduled.
         timers.renew(id, self.now + seconds(stored.ttl), self.now, self.settings.checkpoints);
-        self.counts.renewed += 1;
         Renewal::Renewed {
             ttl: stored.ttl,
             checkpointed: stored.remaining_ttl > 0 || timer.checkpoint_index > applied,
@@ -324,9 +357,9 @@ impl LeaseExpiryTracker {
     /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this
     /// member is the leader.
     pub(crate) fn remaining_secs(&self, id: i64) -> Option<i64> {
-        let timer = self.timers.as_ref()?.by_lease.get(&id)?;
-        let remaining_secs = timer.expires_at.since(self.now).as_secs();
-        let overdue_secs = self.now.since(timer.expires_at).as_secs();
+        let expires_at = self.timers.as_ref()?.expires_at(id)?;
+        let remaining_secs = expires_at.since(self.now).as_secs();
+        let overdue_secs = self.now.since(expires_at).as_secs();
         Some(remaining_secs as i64 - overdue_secs as i64)
     }
 
@@ -334,7 +367,7 @@ impl LeaseExpiryTracker {
     pub(crate) fn sorted_by_expiry(&self, ids: impl Iterator<Item = i64>) -> Vec<i64> {
         let mut ids: Vec<i64> = ids.collect();
         if let Some(timers) = &self.timers {
-            ids.sort_by_cached_key(|id| timers.by_lease.get(id).map(|timer| timer.expires_at));
+            ids.sort_by_cached_key(|&id| timers.expires_at(id));
         }
         ids
     }
@@ -361,7 +394,7 @@ impl LeaseExpiryTracker {
             && let Some(&(check_at, id)) = timers.schedule.first()
             && check_at <= now
         {
-            let expires_at = timers.by_lease[&id].expires_at;
+            let expires_at = timers.expires_at(id).expect("a scheduled lease has a timer");
             if expires_at <= now {
                 timers.unschedule(id);
                 timers.expire(id);
@@ -386,12 +419,20 @@ impl LeaseExpiryTracker {
 }
 
 impl LeaseTimers {
+    /// The expiry time, extended by long commands. The schedule ignores the extension, so that a
+    /// command need not visit every lease.
+    fn expires_at(&self, id: i64) -> Option<Instant> {
+        let timer = self.by_lease.get(&id)?;
+        Some(timer.expires_at + (self.blocked - timer.blocked_before).min(EXTENSION_MAX))
+    }
+
     fn set(&mut self, id: i64, expires_at: Instant, now: Instant, checkpoints: bool) {
         let check_at = next_check_at(now, expires_at, checkpoints);
         self.by_lease.insert(
             id,
             LeaseTimer {
                 expires_at,
+                blocked_before: self.blocked,
                 check_at: Some(check_at),
                 checkpoint_index: 0,
                 expired: false,
@@ -403,6 +444,7 @@ impl LeaseTimers {
     fn renew(&mut self, id: i64, expires_at: Instant, now: Instant, checkpoints: bool) {
         let Some(timer) = self.by_lease.get_mut(&id) else { return };
         timer.expires_at = expires_at;
+        timer.blocked_before = self.blocked;
         if timer.check_at.is_some() {
             self.reschedule(id, next_check_at(now, expires_at, checkpoints));
         }

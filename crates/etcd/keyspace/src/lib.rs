@@ -426,6 +426,9 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
             self.step_budget = self.keys_per_step;
         }
         self.expiry.set_time(now);
+        if let Some(command) = &self.unfinished {
+            self.expiry.on_command_unfinished(command.started_at);
+        }
     }
 
     fn prepare(

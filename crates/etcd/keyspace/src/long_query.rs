@@ -79,4 +79,20 @@ impl<V: ValueStore> Keyspace<V> {
     pub(crate) fn renew(&mut self, id: i64) -> Option<Renewal> {
         Some(self.expiry.renew(id, self.leases.get(id)?, self.applied.index))
     }
+
+    /// Call this when a linearizable query arrives. A keep-alive that has to wait for a long command
+    /// already restarts its lease's timer. If it then fails, it is like one whose response is lost.
+    pub fn on_query_arrived(&mut self, query: &Query) {
+        let ids = match query {
+            _ if !self.is_unfinished() => return,
+            Query::LeaseRenew { id } => core::slice::from_ref(id),
+            Query::LeaseRenewBatch(ids) => ids,
+            _ => return,
+        };
+        for &id in ids {
+            if let Some(stored) = self.leases.get(id) {
+                self.expiry.restart_timer(id, stored, self.applied.index);
+            }
+        }
+    }
 }

@@ -479,6 +479,7 @@ impl ReplicaLoop {
                     reads.push((register(RequestKindForMetrics::Member), query))
                 }
                 Operation::Read(query) => {
+                    self.replica.machine_mut().on_query_arrived(&query);
                     reads.push((register(RequestKindForMetrics::Quorum), query))
                 }
                 Operation::ReadIndex(request) => {
