@@ -67,6 +67,8 @@ pub(crate) struct Budgets {
     pub(crate) calls: Budget,
     /// Bytes of large requests, from their first chunk to the end of their call.
     pub(crate) requests: Budget,
+    /// Slots for calls that list a part of the state. Most of them wait for the leader.
+    pub(crate) listings: Budget,
     /// Slots for commands that read ranges of several keys. Each pins a view until a worker starts
     /// the response.
     pub(crate) deferrable: Budget,
@@ -126,6 +128,7 @@ impl Budgets {
                 config.memory_limit.share(4, REQUESTS_BYTES_MAX),
                 upload::COPIES * request_bytes_max,
             )),
+            listings: slots(4 * pool_threads()),
             deferrable: slots(DEFERRABLE_SLOTS),
             writes: slots(WRITES_BYTES),
             queue: slots(QUEUE_SLOTS),
@@ -144,6 +147,7 @@ impl Budgets {
             keep_alives: self.streams.for_new_connection(),
             calls: self.calls.for_new_connection(),
             requests: self.requests.for_new_connection(),
+            listings: self.listings.for_new_connection(),
             deferrable: self.deferrable.for_new_connection(),
             writes: self.writes.for_new_connection(),
             queue: self.queue.for_new_connection(),

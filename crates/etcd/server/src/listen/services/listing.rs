@@ -30,7 +30,7 @@ pub(super) async fn reply<F: Future<Output = Result<Vec<u8>, Status>>>(
 ) -> Result<Reply, Status> {
     let mut admitted = None;
     loop {
-        let slot = budgets.scanners.reserve(1).await;
+        let slot = budgets.listings.reserve(1).await;
         let message = build().await?;
         let bytes = match reserve_response(&budgets.responses, admitted, message.len()) {
             Ok(reservation) => return Ok(Reply::Complete(message, Some(reservation))),
@@ -60,5 +60,14 @@ mod tests {
         assert!(waiting.as_mut().now_or_never().is_none());
         drop(unread);
         assert!(waiting.await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn listings_that_wait_for_the_leader_delay_no_range() {
+        let budgets = Budgets::new(&Config::new("m1", "unused"));
+        let mut waiting: Vec<_> =
+            (0..1000).map(|_| Box::pin(reply(&budgets, std::future::pending))).collect();
+        assert!(waiting.iter_mut().all(|call| call.now_or_never().is_none()));
+        assert!(budgets.scanners.admits(1) && budgets.readers.admits(1));
     }
 }
