@@ -27,7 +27,7 @@ impl ClientServiceContext {
     /// earlier jobs.
     pub(super) async fn read_on_worker<T: Send + 'static>(
         &self,
-        query: Query,
+        query: Arc<Query>,
         read: impl FnOnce(Arc<ReadView>, &Query) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
         let (pool, slots) = self.pool_and_slots(query.is_scan());

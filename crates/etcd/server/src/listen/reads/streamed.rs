@@ -119,7 +119,7 @@ pub(crate) async fn begin(
     query: Query,
     first_bytes: usize,
 ) -> Result<StartedResponse, Status> {
-    let query = ctx.query_with_identity(query).await?;
+    let query = Arc::new(ctx.query_with_identity(query).await?);
     let mut admitted = None;
     let mut first = loop {
         let responses = ctx.budgets.responses.clone();
@@ -139,7 +139,7 @@ pub(crate) async fn begin(
         }
     };
 
-    let query = match query {
+    let query = match Arc::unwrap_or_clone(query) {
         Query::AsUser { query, .. } => *query,
         anonymous => ctx.reject_if_auth_enabled().await.map(|()| anonymous)?,
     };

@@ -28,7 +28,8 @@ pub(crate) async fn read(
     if let Some(response) = try_read_inline(ctx, &query).await? {
         return Ok(response);
     }
-    Box::pin(ctx.read_on_worker(query, |view, query| check_read(&view, view.read(query)))).await
+    Box::pin(ctx.read_on_worker(query.into(), |view, query| check_read(&view, view.read(query))))
+        .await
 }
 
 /// Runs a key query on the current thread against local state. Returns `None` if it is too
