@@ -136,7 +136,7 @@ impl Listeners {
             services: Arc::default(),
             closing: closing_rx,
             connected,
-            slots: Arc::new(ClientSlots::new()),
+            slots: Arc::new(ClientSlots::new(config.memory_limit)),
             budgets: Arc::new(Budgets::new(config)),
         };
 

@@ -7,6 +7,7 @@
 //! lets excess connections wait silently.)
 
 use runtime::descriptors::ClientDescriptors;
+use runtime::memory_limit::MemoryLimit;
 use runtime::open_files::raise_open_files_max;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -23,6 +24,11 @@ const PEER_FD_DIVISOR: u64 = 8;
 /// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same
 /// queue.
 const SPARE_SLOTS: usize = 32;
+/// Approximate memory of an idle connection with TLS or a few streams, including the kernel's. No
+/// budget covers it.
+const CONNECTION_BYTES: usize = 32 << 10;
+/// Idle connections cause a warning if they may take the memory limit divided by this value.
+const MEMORY_DIVISOR: usize = 2;
 /// Minimum interval between warnings that a limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -31,11 +37,16 @@ pub(crate) struct ClientSlots {
     descriptors: ClientDescriptors,
     spare: Arc<Semaphore>,
     warnings: WarningLimit,
+    /// Each slot has a clone.
+    open: Arc<()>,
+    memory_limit: MemoryLimit,
+    memory_warnings: WarningLimit,
 }
 
 /// A slot for one client connection. It is freed when dropped.
 pub(crate) struct ClientSlot {
     spare: Option<OwnedSemaphorePermit>,
+    _open: Arc<()>,
 }
 
 /// The connection slots of a peer port.
@@ -45,16 +56,22 @@ pub(crate) struct PeerSlots {
 }
 
 impl ClientSlots {
-    pub(crate) fn new() -> ClientSlots {
-        let descriptors = ClientDescriptors::new(peers_max());
-        let spare = Arc::new(Semaphore::new(SPARE_SLOTS));
-        ClientSlots { descriptors, spare, warnings: WarningLimit::default() }
+    pub(crate) fn new(memory_limit: MemoryLimit) -> ClientSlots {
+        ClientSlots {
+            descriptors: ClientDescriptors::new(peers_max()),
+            spare: Arc::new(Semaphore::new(SPARE_SLOTS)),
+            warnings: WarningLimit::default(),
+            open: Arc::default(),
+            memory_limit,
+            memory_warnings: WarningLimit::default(),
+        }
     }
 
     /// Acquires a slot for a connection that was just accepted, falling back to a spare one.
     pub(crate) async fn acquire(&self, socket: &TcpStream) -> ClientSlot {
         if self.descriptors.admit(socket) {
-            return ClientSlot { spare: None };
+            self.warn_of_memory();
+            return ClientSlot { spare: None, _open: self.open.clone() };
         }
         if self.warnings.admit() {
             warn!(
@@ -66,6 +83,24 @@ impl ClientSlots {
             spare: Some(
                 self.spare.clone().acquire_owned().await.expect("semaphore is never closed"),
             ),
+            _open: self.open.clone(),
+        }
+    }
+
+    /// Only warns, because the size of a connection is an estimate, and the memory may be free.
+    fn warn_of_memory(&self) {
+        let connections = Arc::strong_count(&self.open);
+        if let Some(limit) = self.memory_limit.bytes
+            && connections * CONNECTION_BYTES > limit / MEMORY_DIVISOR
+            && self.memory_warnings.admit()
+        {
+            warn!(
+                "{connections} client connections are open, and may take {} MiB of the cgroup's \
+                 memory limit of {} MiB even while idle; raise the limit, or spread the clients \
+                 over more members",
+                (connections * CONNECTION_BYTES) >> 20,
+                limit >> 20
+            );
         }
     }
 }
@@ -116,4 +151,27 @@ impl WarningLimit {
 
 fn peers_max() -> u64 {
     (raise_open_files_max().unwrap_or(u64::MAX) / PEER_FD_DIVISOR).clamp(PEERS_MIN, PEERS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn open_connections_near_the_memory_limit_cause_a_warning() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let slots = ClientSlots::new(MemoryLimit { bytes: Some(20 * CONNECTION_BYTES) });
+        let has_warned = || slots.memory_warnings.0.lock().unwrap().is_some();
+
+        let mut open = Vec::new();
+        for _ in 0..10 {
+            drop(slots.acquire(&socket).await);
+            open.push(slots.acquire(&socket).await);
+        }
+        assert!(!has_warned());
+        open.push(slots.acquire(&socket).await);
+        assert!(has_warned());
+    }
 }
