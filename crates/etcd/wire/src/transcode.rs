@@ -18,6 +18,7 @@
 
 mod from_json;
 mod list_items;
+mod pieces;
 mod schema;
 mod to_json;
 mod to_text;
@@ -25,6 +26,7 @@ mod wire;
 
 pub use from_json::{JsonError, from_json};
 pub use list_items::count_list_items;
+pub use pieces::JsonPieces;
 pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};
 pub use to_text::{redact_url, to_redacted_text};

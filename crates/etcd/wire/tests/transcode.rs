@@ -2,8 +2,9 @@
 
 use consensus::Rng;
 use etcd_wire::pb::DESCRIPTORS;
+use etcd_wire::pb::etcdserverpb::WatchResponse;
 use etcd_wire::transcode::{
-    JsonForm, MessageType, MethodDescriptor, count_list_items, from_json, to_json,
+    JsonForm, JsonPieces, MessageType, MethodDescriptor, count_list_items, from_json, to_json,
 };
 use prost::Message;
 use prost_reflect::{
@@ -146,6 +147,37 @@ fn every_method_matches_protobuf_json_mapping() {
         }
     }
     assert!(accepted > 5_000 && rejected > 100, "{accepted}, {rejected}");
+}
+
+#[test]
+fn watch_response_has_the_same_text_in_pieces_of_any_size() {
+    let kind = MessageType::by_name("etcdserverpb.WatchResponse").unwrap();
+    let kv = json!({"key": "aw==", "mod_revision": 300, "value": "eHh4".repeat(50), "lease": -1});
+    let events = json!([
+        {"kv": kv},
+        {"type": "DELETE", "kv": {"key": "a2s="}, "prev_kv": kv},
+        {"kv": {}},
+        {},
+    ]);
+    for response in [
+        json!({"header": {"revision": 300}, "watch_id": 7, "fragment": true, "events": events}),
+        json!({"header": {}, "canceled": true, "cancel_reason": "\"é\""}),
+    ] {
+        let message = from_json(kind, response.to_string().as_bytes()).unwrap();
+        let message = WatchResponse::decode(&message[..]).unwrap().encode_to_vec();
+        let expected = to_json(kind, &message, JsonForm::Gateway).unwrap();
+
+        for piece_bytes in 1..=message.len() {
+            let mut text = String::new();
+            let mut pieces = JsonPieces::begin(kind, message.len(), &mut text);
+            for piece in message.chunks(piece_bytes) {
+                let mut part = String::new();
+                pieces.write(piece, &mut part).unwrap();
+                text += &part;
+            }
+            assert_eq!(text, expected, "in pieces of {piece_bytes} bytes");
+        }
+    }
 }
 
 #[test]

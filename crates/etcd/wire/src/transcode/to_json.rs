@@ -25,9 +25,9 @@ pub fn to_json(kind: &MessageType, message: &[u8], form: JsonForm) -> Option<Str
     Some(writer.text)
 }
 
-struct Writer {
-    text: String,
-    form: JsonForm,
+pub(super) struct Writer {
+    pub(super) text: String,
+    pub(super) form: JsonForm,
 }
 
 impl Writer {
@@ -78,7 +78,7 @@ impl Writer {
         }
     }
 
-    fn value(&mut self, kind: FieldType, value: Value<'_>) -> Option<()> {
+    pub(super) fn value(&mut self, kind: FieldType, value: Value<'_>) -> Option<()> {
         let quote = if self.form == JsonForm::Gateway { "\"" } else { "" };
         match (kind, value) {
             (FieldType::Bool, Value::Number(number)) => {

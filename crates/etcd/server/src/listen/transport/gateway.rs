@@ -35,7 +35,7 @@ use hyper::header::{
     ALLOW, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue,
 };
 use hyper::{Method, Request, Response, StatusCode};
-use messages::MessageReader;
+use messages::LineReader;
 use requests::JsonRequestReader;
 use responses::{failure, lines, stream_failure, streamed_body};
 use std::sync::Arc;
@@ -137,11 +137,11 @@ async fn call(
     drop((permit, reservation));
     let request = request.map(|()| stream::iter(first.map(Ok)).chain(rest).boxed());
     let response = async {
-        let mut messages =
-            MessageReader::new(services.streaming(method, request, ctx, client).await?);
+        let responses = services.streaming(method, request, ctx, client).await?;
+        let mut messages = LineReader::new(responses, types.output, head.version);
         // An error before the first message sets the HTTP status.
         let first = messages.next(&ctx.budgets).await?;
-        Ok(json(Body::new(lines(first, messages, slot, types.output, deadline, ctx.clone()))))
+        Ok(json(Body::new(lines(first, messages, slot, deadline, ctx.clone()))))
     };
     Ok(response.await.unwrap_or_else(|status: Status| stream_failure(&status)))
 }
@@ -239,5 +239,9 @@ async fn to_json(kind: &'static MessageType, message: Bytes) -> Result<String, S
         transcode::to_json(kind, &message, JsonForm::Gateway)
     })
     .await;
-    text.ok_or_else(|| Status::internal(format!("response is not a valid {}", kind.name())))
+    text.ok_or_else(|| invalid_response(kind))
+}
+
+fn invalid_response(kind: &MessageType) -> Status {
+    Status::internal(format!("response is not a valid {}", kind.name()))
 }

@@ -1,78 +1,112 @@
-//! Cuts the bytes of a streaming call into the units that the gateway converts to JSON.
+//! Converts the messages of a streaming call to lines of JSON.
+//!
+//! A watch response arrives in pieces. How much of its line is sent at a time depends on the
+//! protocol:
+//!
+//! - The streams of an HTTP/2 connection share its memory. They send small parts, so that none has
+//!   to wait for the unread ones.
+//! - Some clients take each chunk of HTTP/1.1 for a line, so only a response above [`FIRST_BYTES`]
+//!   is divided. The connection has no other stream, and waits only if the member's memory is full.
 
+use super::{invalid_response, to_json};
 use crate::listen::limits::retry::Backoff;
 use crate::listen::limits::{Budgets, SMALL_MESSAGE_BYTES};
 use crate::listen::reads::streamed::FIRST_BYTES;
 use crate::listen::services::response_stream::ResponseStream;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use etcd_wire::grpc::PREFIX_BYTES;
-use prost::encoding::{DecodeContext, decode_key, skip_field};
+use etcd_wire::transcode::{JsonPieces, MessageType};
+use hyper::Version;
+use tokio::task::coop::consume_budget;
 use tonic::Status;
 
-/// Minimum size of a part of a divided message, except the last.
-const PART_BYTES: usize = 256 << 10;
+/// Bytes of a divided message that are sent at a time over HTTP/1.1.
+const HTTP1_PART_BYTES: usize = 256 << 10;
+/// The text around a message.
+const LINE_START: &str = "{\"result\":";
+const LINE_END: &str = "}\n";
 
-/// Reads whole messages, because some clients take each HTTP chunk for a line. Only a watch
-/// response above [`FIRST_BYTES`] is divided, between its events.
-pub(super) struct MessageReader {
+/// Reads the responses of a call as text.
+pub(super) struct LineReader {
     responses: ResponseStream,
+    kind: &'static MessageType,
+    version: Version,
     /// The unread bytes of the last batch.
     batch: Bytes,
-    /// Bytes of the current message that were taken from the batches, but not returned.
-    buffer: BytesMut,
-    /// Bytes of the current message that have not been taken from the batches.
-    missing_bytes: usize,
+    /// A message whose line has begun, and the number of its unread bytes.
+    unfinished: Option<(JsonPieces, usize)>,
 }
 
-/// A message without its prefix, or a run of its fields that ends with an event.
-pub(super) struct MessagePart {
-    pub(super) bytes: Bytes,
-    pub(super) is_first: bool,
-    pub(super) is_last: bool,
-}
-
-impl MessageReader {
-    pub(super) fn new(responses: ResponseStream) -> MessageReader {
-        MessageReader { responses, batch: Bytes::new(), buffer: BytesMut::new(), missing_bytes: 0 }
+impl LineReader {
+    pub(super) fn new(
+        responses: ResponseStream,
+        kind: &'static MessageType,
+        version: Version,
+    ) -> LineReader {
+        LineReader { responses, kind, version, batch: Bytes::new(), unfinished: None }
     }
 
-    /// The next part; `None` after the last message.
-    pub(super) async fn next(&mut self, budgets: &Budgets) -> Result<Option<MessagePart>, Status> {
-        let is_first = self.missing_bytes == 0;
-        if is_first {
-            if !self.fill_batch().await? {
-                return Ok(None);
+    /// The next line, or a part of one; `None` after the last message.
+    pub(super) async fn next(&mut self, budgets: &Budgets) -> Result<Option<String>, Status> {
+        let mut text = String::new();
+        let (mut pieces, missing_bytes) = match self.unfinished.take() {
+            Some(unfinished) => unfinished,
+            None => {
+                if !self.fill_batch().await? {
+                    return Ok(None);
+                }
+                let length = (&self.batch.split_to(PREFIX_BYTES)[1..]).get_u32() as usize;
+                if length <= self.batch.len() {
+                    let json = to_json(self.kind, self.batch.split_to(length)).await?;
+                    return Ok(Some([LINE_START, &json, LINE_END].concat()));
+                }
+                text += LINE_START;
+                (JsonPieces::begin(self.kind, length, &mut text), length)
             }
-            let length = (&self.batch.split_to(PREFIX_BYTES)[1..]).get_u32() as usize;
-            if length <= self.batch.len() {
-                let bytes = self.batch.split_to(length);
-                return Ok(Some(MessagePart { bytes, is_first, is_last: true }));
-            }
-            self.missing_bytes = length;
+        };
+
+        let part_bytes = missing_bytes.min(self.part_bytes_max(!text.is_empty(), missing_bytes));
+        self.wait_for_memory(budgets, part_bytes).await;
+        self.convert(&mut pieces, part_bytes, &mut text, budgets).await?;
+
+        if part_bytes < missing_bytes {
+            self.unfinished = Some((pieces, missing_bytes - part_bytes));
+        } else {
+            text += LINE_END;
         }
+        Ok(Some(text))
+    }
 
-        let is_divided = !is_first || self.missing_bytes > FIRST_BYTES;
-        let bytes = if is_divided { PART_BYTES } else { self.missing_bytes };
-        self.wait_for_memory(budgets, bytes).await;
-        self.buffer.reserve(bytes);
+    fn part_bytes_max(&self, is_first: bool, missing_bytes: usize) -> usize {
+        match self.version {
+            Version::HTTP_2 => SMALL_MESSAGE_BYTES,
+            _ if is_first && missing_bytes <= FIRST_BYTES => FIRST_BYTES,
+            _ => HTTP1_PART_BYTES,
+        }
+    }
 
-        while self.missing_bytes > 0 {
-            if is_divided
-                && self.buffer.len() >= PART_BYTES
-                && let length @ PART_BYTES.. = complete_fields(&self.buffer)
-            {
-                let bytes = self.buffer.split_to(length).freeze();
-                return Ok(Some(MessagePart { bytes, is_first, is_last: false }));
-            }
+    /// Appends the text of the message's next `bytes`.
+    async fn convert(
+        &mut self,
+        pieces: &mut JsonPieces,
+        mut bytes: usize,
+        text: &mut String,
+        budgets: &Budgets,
+    ) -> Result<(), Status> {
+        // The transport charges the text itself. Until then, other streams must see its memory.
+        let _reservation = budgets.responses.charge(bytes);
+        text.reserve(bytes / 2 * 3);
+
+        while bytes > 0 {
+            consume_budget().await;
             if !self.fill_batch().await? {
                 return Err(Status::internal("the response ends within a message"));
             }
-            let taken = self.batch.split_to(self.missing_bytes.min(self.batch.len()));
-            self.missing_bytes -= taken.len();
-            self.buffer.extend_from_slice(&taken);
+            let piece = self.batch.split_to(bytes.min(self.batch.len()).min(SMALL_MESSAGE_BYTES));
+            pieces.write(&piece, text).ok_or_else(|| invalid_response(self.kind))?;
+            bytes -= piece.len();
         }
-        let bytes = std::mem::take(&mut self.buffer).freeze();
-        Ok(Some(MessagePart { bytes, is_first, is_last: true }))
+        Ok(())
     }
 
     /// Waits until the connection may hold the text of `bytes` more. The batch is charged to the
@@ -98,16 +132,4 @@ impl MessageReader {
         }
         Ok(!self.batch.is_empty())
     }
-}
-
-/// The length of the complete fields at the start of a message.
-fn complete_fields(message: &[u8]) -> usize {
-    let mut rest = message;
-    let mut length = 0;
-    while let Ok((number, wire_type)) = decode_key(&mut rest)
-        && skip_field(wire_type, number, &mut rest, DecodeContext::default()).is_ok()
-    {
-        length = message.len() - rest.len();
-    }
-    length
 }

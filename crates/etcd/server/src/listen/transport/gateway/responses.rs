@@ -1,14 +1,13 @@
 //! Writes the gateway's responses and errors.
 
-use super::messages::{MessagePart, MessageReader};
-use super::{JSON, to_json};
+use super::JSON;
+use super::messages::LineReader;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::reads::streamed::{ChunkSink, StreamedResponse};
 use crate::listen::services::observer::CallObserver;
 use crate::listen::transport::deadline::Deadline;
 use bytes::Bytes;
 use etcd_wire::json;
-use etcd_wire::transcode::MessageType;
 use futures_util::stream::{self, Stream};
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
@@ -62,10 +61,9 @@ pub(super) fn streamed_body(
 
 /// One line per response message. The call ends when the client drops the response.
 pub(super) fn lines(
-    first: Option<MessagePart>,
-    messages: MessageReader,
+    first: Option<String>,
+    messages: LineReader,
     slot: OwnedSemaphorePermit,
-    kind: &'static MessageType,
     deadline: Deadline,
     ctx: Arc<ClientServiceContext>,
 ) -> StreamBody<impl Stream<Item = Result<Frame<Bytes>, Infallible>>> {
@@ -77,12 +75,8 @@ pub(super) fn lines(
                 Some(first) => Ok(Some(first)),
                 None => deadline.limit(messages.next(&ctx.budgets)).await,
             };
-            let text = match next.transpose()? {
-                Ok(part) => part_of_line(kind, part).await,
-                Err(status) => Err(status),
-            };
 
-            let (text, rest) = match text {
+            let (text, rest) = match next.transpose()? {
                 Ok(text) => {
                     let is_within_line = !text.ends_with('\n');
                     (text, Some((None, messages, slot, is_within_line)))
@@ -95,21 +89,6 @@ pub(super) fn lines(
             Some((Ok(Frame::data(ctx.budgets.text(text))), rest))
         }
     }))
-}
-
-/// The text of a message, or of a part. Parts are joined within their last field, a list.
-async fn part_of_line(kind: &'static MessageType, part: MessagePart) -> Result<String, Status> {
-    let json = to_json(kind, part.bytes).await?;
-    let (start, text) = if part.is_first {
-        ("{\"result\":", &json[..])
-    } else {
-        (",", json.split_once('[').expect("a later part has only a list").1)
-    };
-    Ok(if part.is_last {
-        [start, text, "}\n"].concat()
-    } else {
-        [start, text.strip_suffix("]}").expect("a part ends with a list")].concat()
-    })
 }
 
 /// The JSON error of a failed call. The message appears in two fields, for clients of both formats.
