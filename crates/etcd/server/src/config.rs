@@ -170,6 +170,7 @@ pub struct Config {
     pub unsent_bytes_max: usize,
     /// Time that a client may take to receive a chunk of a large response before its view is
     /// released. The call then fails if its revision is compacted before the client resumes.
+    /// Also the longest time for which watches keep the view of a large revision.
     pub response_stall_timeout: Duration,
     /// Lowers the overload budgets, including `unsent_bytes_max`.
     pub memory_limit: MemoryLimit,

@@ -13,7 +13,10 @@ use etcd_wire::pb::etcdserverpb::{
     WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use http_body_util::BodyExt;
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::codegen::tokio_stream::wrappers::UnboundedReceiverStream;
@@ -56,6 +59,15 @@ impl WatchStream {
 
 fn watch_all_keys() -> WatchCreateRequest {
     WatchCreateRequest { range_end: "\0".into(), ..WatchCreateRequest::default() }
+}
+
+/// A connection on which an unread stream takes 64 KiB, and blocks no other.
+fn small_window_channel(cluster: &Cluster) -> Channel {
+    Endpoint::from_shared(format!("http://{}", cluster.address(0)))
+        .unwrap()
+        .initial_stream_window_size(64 << 10)
+        .initial_connection_window_size(1 << 30)
+        .connect_lazy()
 }
 
 fn code_and_message(status: &Status) -> (Code, &str) {
@@ -236,6 +248,36 @@ async fn revision_beyond_memory_is_streamed_despite_a_compaction() {
 }
 
 #[tokio::test]
+async fn compaction_of_an_unread_large_revision_ends_its_stream_once_the_view_has_expired() {
+    let cluster = Cluster::start(1, |config| {
+        config.memory_limit.bytes = Some(16 << 20);
+        config.response_stall_timeout = Duration::ZERO;
+    })
+    .await;
+    let client = cluster.client(0);
+    for number in 0..10 {
+        client.put(&format!("k{number}"), &"x".repeat(1_000_000)).await.unwrap();
+    }
+    let mut stream = WatchStream::open(small_window_channel(&cluster), false).await.unwrap();
+    stream.create(WatchCreateRequest { prev_kv: true, ..watch_all_keys() });
+    assert!(stream.next().await.unwrap().created);
+
+    let mut kv = KvClient::new(client.channel.clone());
+    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let deleted = kv.delete_range(all).await.unwrap().into_inner().header.unwrap().revision;
+    let revision = client.put("later", "").await.unwrap().header.unwrap().revision;
+    kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
+
+    // The client gets no part of the revision, and learns of the compaction when it resumes.
+    let ended = stream.next().await.unwrap_err();
+    assert!(ended.code() == Code::Unavailable && ended.message().contains("compacted"), "{ended}");
+    let mut resumed = WatchStream::open(client.channel.clone(), false).await.unwrap();
+    resumed.create(WatchCreateRequest { start_revision: deleted, ..watch_all_keys() });
+    assert!(resumed.next().await.unwrap().created);
+    assert_eq!(resumed.next().await.unwrap().compact_revision, revision);
+}
+
+#[tokio::test]
 async fn lock_is_passed_on_by_a_large_revision() {
     let cluster = Cluster::start(1, |config| config.memory_limit.bytes = Some(16 << 20)).await;
     let client = cluster.client(0);
@@ -270,11 +312,7 @@ async fn lock_is_passed_on_by_a_large_revision() {
 #[tokio::test]
 async fn unread_streams_delay_no_other_call_of_their_connection() {
     let cluster = Cluster::start(1, |config| config.unsent_bytes_max = 4 << 20).await;
-    let channel = Endpoint::from_shared(format!("http://{}", cluster.address(0)))
-        .unwrap()
-        .initial_stream_window_size(64 << 10)
-        .initial_connection_window_size(1 << 30)
-        .connect_lazy();
+    let channel = small_window_channel(&cluster);
     let mut streams = Vec::new();
     for _ in 0..10 {
         let mut stream = WatchStream::open(channel.clone(), false).await.unwrap();
@@ -292,6 +330,37 @@ async fn unread_streams_delay_no_other_call_of_their_connection() {
     }
     let read = timeout(Duration::from_secs(30), client.value("k")).await;
     assert!(read.expect("response within 30 s") == value);
+}
+
+#[tokio::test]
+async fn unread_gateway_streams_delay_no_other_watch_of_their_connection() {
+    let cluster = Cluster::start(1, |config| config.unsent_bytes_max = 4 << 20).await;
+    let socket = TokioIo::new(TcpStream::connect(cluster.address(0)).await.unwrap());
+    let (mut sender, connection) = http2::Builder::new(TokioExecutor::new())
+        .initial_stream_window_size(64 << 10)
+        .initial_connection_window_size(1 << 30)
+        .handshake(socket)
+        .await
+        .unwrap();
+    tokio::spawn(connection);
+    let request = Transport::JsonHttp2.request(WATCH, r#"{"create_request":{"key":"aw=="}}"#, &[]);
+    let mut streams = Vec::new();
+    for _ in 0..10 {
+        let mut response = sender.send_request(request.clone()).await.unwrap();
+        response.frame().await.unwrap().unwrap();
+        streams.push(response);
+    }
+
+    for _ in 0..3 {
+        cluster.client(0).put("k", &"x".repeat(999_999)).await.unwrap();
+        let mut line = Vec::new();
+        while !line.ends_with(b"\n") {
+            let frame = timeout(Duration::from_secs(30), streams[9].frame()).await;
+            line.extend(frame.expect("response within 30 s").unwrap().unwrap().data_ref().unwrap());
+        }
+        let line: serde_json::Value = serde_json::from_slice(&line).unwrap();
+        assert!(line["result"]["events"][0]["kv"]["value"] == "eHh4".repeat(333_333));
+    }
 }
 
 #[tokio::test]

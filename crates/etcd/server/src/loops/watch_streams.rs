@@ -12,6 +12,7 @@ use runtime::task::poll_batch;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::task::Context;
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 pub(crate) struct Streams {
@@ -20,6 +21,7 @@ pub(crate) struct Streams {
     notified: Vec<StreamId>,
     /// The view for the large revisions of this iteration.
     view: Option<RetainedView>,
+    view_lifetime: Duration,
     receivers: WatchReceivers,
     /// Commands received but not yet handled.
     received: Vec<WatchCommand>,
@@ -38,11 +40,16 @@ struct OpenStream {
 }
 
 impl Streams {
-    pub(crate) fn new(receivers: WatchReceivers, metrics: Arc<Metrics>) -> Streams {
+    pub(crate) fn new(
+        receivers: WatchReceivers,
+        view_lifetime: Duration,
+        metrics: Arc<Metrics>,
+    ) -> Streams {
         Streams {
             streams: HashMap::new(),
             notified: Vec::new(),
             view: None,
+            view_lifetime,
             receivers,
             received: Vec::new(),
             consumed: Vec::new(),
@@ -105,7 +112,9 @@ impl Streams {
     pub(crate) fn notify(&mut self, id: StreamId, response: WatchResponse, machine: &Machine) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         if matches!(response.payload, WatchPayload::LargeRevision { .. }) {
-            let view = self.view.get_or_insert_with(|| RetainedView::new(machine.unswept_view()));
+            let view = self.view.get_or_insert_with(|| {
+                RetainedView::new(machine.unswept_view(), self.view_lifetime)
+            });
             stream.flush(&self.metrics);
             let _ = stream.sender.send(MessageToWatchStream::LargeRevision(response, view.clone()));
             return;

@@ -390,7 +390,11 @@ impl Wiring<'_> {
         };
         let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
-        let streams = Streams::new(clients.watches, self.member.metrics.clone());
+        let streams = Streams::new(
+            clients.watches,
+            config.response_stall_timeout,
+            self.member.metrics.clone(),
+        );
         let outputs = self.replica_outputs(to_protocol);
         let audit = self.member.audit.clone();
         let task = ReplicaLoop::new(

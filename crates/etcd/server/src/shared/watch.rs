@@ -20,10 +20,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Interval at which the view of a large revision is released unless a stream has read from it, and
-/// the maximum number of intervals. Meanwhile the data file cannot reuse freed pages.
-const RETAINED_VIEW_INTERVAL: Duration = Duration::from_secs(10);
-const RETAINED_VIEW_INTERVALS_MAX: usize = 6;
+/// Number of intervals in the lifetime of a large revision's view. It is released early after an
+/// interval in which no stream has read from it. Meanwhile the data file cannot reuse freed pages.
+const RETAINED_VIEW_INTERVALS: u32 = 6;
 
 /// A command from a watch stream to the member.
 #[derive(Debug)]
@@ -67,16 +66,16 @@ struct ExpiringView {
 }
 
 impl RetainedView {
-    pub(crate) fn new(view: ReadView) -> RetainedView {
+    pub(crate) fn new(view: ReadView, lifetime: Duration) -> RetainedView {
         let view = ArcSwapOption::from_pointee(view);
         let retained = Arc::new(ExpiringView { view, is_used: AtomicBool::new(false) });
         let weak = Arc::downgrade(&retained);
         runtime::task::spawn(async move {
             for interval in 1.. {
-                tokio::time::sleep(RETAINED_VIEW_INTERVAL).await;
+                tokio::time::sleep(lifetime / RETAINED_VIEW_INTERVALS).await;
                 let Some(retained) = weak.upgrade() else { return };
                 let is_used = retained.is_used.swap(false, Ordering::Relaxed);
-                if !is_used || interval == RETAINED_VIEW_INTERVALS_MAX {
+                if !is_used || interval == RETAINED_VIEW_INTERVALS {
                     return retained.view.store(None);
                 }
             }
