@@ -56,7 +56,7 @@ mod tests {
         for (first, second) in names.iter().flat_map(|first| names.map(|second| (first, second))) {
             assert!(unmatched_characters(first, second) <= osa_distance(first, second));
         }
-        assert_eq!(unmatched_characters("ticktime", "data-dir"), 6);
+        assert_eq!(unmatched_characters("ticktime", "datadirs"), 6);
     }
 
     #[test]
