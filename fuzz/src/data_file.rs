@@ -1,10 +1,9 @@
-//! A corrupt data file must fail to open, return the original responses, or report an error before
-//! any response is sent.
+//! A corrupt data file must fail to open, or give each query its original response or an error.
 
 use crate::keys::{apply, command, observable_state};
 use crate::memory::MemoryDisk;
 use consensus::{HardState, Rng, StateMachine};
-use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+use etcd_storage::{DataFileOptions, DataFileSurvey, OpenOutcome, open_keyspace};
 use keyspace::KeyspaceResult;
 use std::sync::LazyLock;
 use storage::{Identity, LogOptions};
@@ -12,8 +11,8 @@ use storage::{Identity, LogOptions};
 const IDENTITY: Identity = Identity(*b"cluster1member01");
 const LOG: LogOptions =
     LogOptions { segment_bytes: 8 << 10, preallocate_bytes: 1 << 10, record_bytes: 600 };
-const DATA: DataFileCacheSizes = DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
-const FILE: &str = "data/keyspace.data";
+const DATA: DataFileOptions = DataFileOptions { segment_bytes_min: 4 << 10, memory_bytes: 2_000 };
+const DIR: &str = "data/keyspace.data";
 
 /// A member's disk and its expected responses. All data was installed from a peer's snapshot, so
 /// the log is empty.
@@ -36,15 +35,14 @@ static MEMBER: LazyLock<(MemoryDisk, Vec<KeyspaceResult>)> = LazyLock::new(|| {
         chunks.push(chunk);
     }
     store.machine.end_snapshot(cursor);
-    let sealed =
-        store.data_file_dir.receive("from-2", &mut chunks.into_iter()).expect("receive snapshot");
+    let sealed = store.data_file_dir.receive(&mut chunks.into_iter()).expect("receive snapshot");
     drop(sealed.install(&mut store.log).expect("install snapshot"));
     drop(store);
     let Ok(OpenOutcome::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else {
         panic!("expected an initialized data directory")
     };
     let responses = observable_state(&store.machine);
-    assert!(keyspace::ReadValues::is_intact(store.machine.values()));
+    assert!(store.machine.values().error().is_none());
     drop(store);
     (disk, responses)
 });
@@ -70,11 +68,21 @@ fn corrupt(content: &mut Vec<u8>, mut data: &[u8]) {
 pub(crate) fn run(data: &[u8]) {
     let (disk, responses) = &*MEMBER;
     let disk = disk.copy();
-    disk.corrupt(FILE, |content| corrupt(content, data));
-    let Ok(OpenOutcome::Member(mut store)) = open_keyspace(disk.disk(), LOG, DATA) else { return };
+    let Some((choice, data)) = data.split_first() else { return };
+    let files = disk.files(DIR);
+    // The manifest comes last, and gets half of the inputs.
+    let file = &files[(usize::from(*choice) % (2 * files.len())).min(files.len() - 1)];
+    disk.corrupt(file, |content| corrupt(content, data));
+
+    let (_, survey) = DataFileSurvey::all(&disk.disk(), IDENTITY).expect("the disk is readable");
+    let is_damaged =
+        survey.expect("the manifest exists").verify().is_ok_and(|damage| damage.is_some());
+    let Ok(OpenOutcome::Member(store)) = open_keyspace(disk.disk(), LOG, DATA) else {
+        return assert!(is_damaged, "the survey misses damage that stops the member");
+    };
     let actual = observable_state(&store.machine);
-    if store.machine.values_mut().take_error().is_none() {
-        assert_eq!(actual, *responses);
+    for (actual, expected) in actual.iter().zip(responses) {
+        assert!(actual == expected || *actual == Err(keyspace::KeyspaceError::Unreadable));
     }
     let Ok(mut stream) = store.machine.values().file().stream() else { return };
     while let Ok(Some(_)) = stream.next_chunk(1000) {}

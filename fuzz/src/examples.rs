@@ -12,7 +12,7 @@ use etcd_wire::pb::etcdserverpb::{
     WatchRequest,
 };
 use etcd_wire::pb::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use keyspace::row::encode_mark;
+use keyspace::row::ChangeRef;
 use keyspace::{
     AuthRequest, Caller, Command, KeyChange, KeyValue, Keyspace, MemoryValues, PasswordHash,
     Permission, PermissionKind, PutRequest,
@@ -277,7 +277,8 @@ pub(crate) fn rows() -> Vec<Vec<u8>> {
             version: 1,
             ..KeyValue::default()
         };
-        encode_mark(&KeyChange::Put(kv), &mut row);
+        ChangeRef::of(keyspace::Revision::new(revision, 0), &KeyChange::Put(kv))
+            .encode_mark(&mut row);
         row
     };
     // Each step byte is the revision increment plus one.

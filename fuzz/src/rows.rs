@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use consensus::StateMachine;
-use keyspace::row::{decode_change, encode_change, encode_mark};
+use keyspace::row::WireRow;
 use keyspace::varint::{put_varint, take_varint};
 use keyspace::{KeyspaceBuilder, MemoryValues, Query, Revision};
 
@@ -16,13 +16,10 @@ fn chunk<'a>(data: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 pub(crate) fn run(data: &[u8]) {
     let mut data = data;
-    let at = Revision::new(300, 1);
-    if let Some(change) = decode_change(at, Bytes::copy_from_slice(data)) {
+    if let Some(WireRow { change, .. }) = WireRow::parse(data) {
         let mut row = Vec::new();
-        let mut mark = Vec::new();
-        encode_change(&change, &mut row);
-        assert_eq!(row, data);
-        encode_mark(&change, &mut mark);
+        WireRow::encode(change, &mut row);
+        assert_eq!(WireRow::parse(&row).map(|row| row.change), Some(change));
     }
     let mut rest = data;
     if let Some(number) = take_varint(&mut rest) {
@@ -41,7 +38,7 @@ pub(crate) fn run(data: &[u8]) {
             [0, id, ..] => builder.lease(i64::from(*id), row),
             [step, sub, ..] => {
                 main += i64::from(step - 1);
-                if builder.mark(Revision::new(main, i64::from(*sub)), row).is_err() {
+                if builder.mark(Revision::new(main, i64::from(*sub)), row, 60).is_err() {
                     return;
                 }
             }

@@ -42,7 +42,10 @@ fn member_dir_holds_all_data() {
          backup.db; quorate put key cold",
     );
     for (runbook, value) in [
-        ("cp -a m1/member copy; cp m1/member/snap/db db; rm -r m1/member", ""),
+        (
+            "cp -a m1/member copy; ! cp m1/member/snap/db db && cp -r m1/member/snap/db db; rm -r m1/member",
+            "",
+        ),
         ("rm -r m1; mkdir m1; cp -a copy m1/member", "cold"),
         (
             "quorate snapshot restore backup.db --data-dir new; rm -r m1/member; mv new/member m1",

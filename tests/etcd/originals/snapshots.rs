@@ -204,7 +204,8 @@ fn go_leader_repairs_a_corrupt_data_file() {
 
     let member = &mut cluster.members[0];
     member.kill();
-    fs::write(member.data_dir().join("member/snap/db"), "garbage").expect("corrupt data file");
+    fs::write(member.data_dir().join("member/snap/db/manifest"), "garbage")
+        .expect("corrupt data file");
     member.spawn();
     member.wait_healthy();
     assert_eq!(go.visible_state(member), expected);

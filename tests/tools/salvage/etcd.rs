@@ -24,7 +24,7 @@ fn client(member: &Member, arguments: &[&str], input: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_text(&output)
 }
 
-/// Each value is padded to get a page of its own.
+/// Each value is padded, so that damage to a block does not reach all of them.
 fn put(member: &Member, key: &str, value: &str) {
     assert_eq!(client(member, &["put", key, &format!("{value:3000}")], ""), "OK\n");
 }
@@ -62,7 +62,7 @@ fn compacted_member() -> Cluster {
     let id = member.status().unwrap().id;
     assert_rejected_while_running(&member.data_dir());
     // The complete WAL replaces the data file.
-    fs::remove_file(stop(member).join("member/snap/db")).unwrap();
+    fs::remove_dir_all(stop(member).join("member/snap/db")).unwrap();
     salvage(&member.data_dir(), &[], 0);
     start_salvaged(member);
     assert_ne!(member.status().unwrap().id, id);
@@ -75,7 +75,7 @@ fn compacted_member() -> Cluster {
 
 /// Runs `write` and stops the member, with the new writes only in its WAL.
 fn write_unflushed(member: &mut Member, write: impl FnOnce(&Member)) -> PathBuf {
-    let file = stop(member).join("member/snap/db");
+    let file = stop(member).join("member/snap/db/manifest");
     let flushed = fs::read(&file).unwrap();
     member.spawn();
     member.wait_healthy();
@@ -117,12 +117,13 @@ fn redundant_data_is_recovered_and_lost_history_is_compacted() {
     put(member, "d", "first-d");
     let dir = stop(member);
     assert_eq!(run("verify", &dir, &[]).0, 0);
-    // The superblock, and the page checksums.
-    let file = dir.join("member/snap/db");
+    // The manifest's header, and its last commit, which the WAL repeats.
+    let file = dir.join("member/snap/db/manifest");
     let intact = fs::read(&file).unwrap();
-    for page in [0..4096, 4096..8192] {
-        fs::write(&file, [&intact[..page.start], &[0; 4096], &intact[page.end..]].concat())
-            .unwrap();
+    for lost in [0..512, intact.len() - 20..intact.len()] {
+        let mut corrupt = intact.clone();
+        corrupt[lost].fill(0);
+        fs::write(&file, corrupt).unwrap();
         assert_eq!(run("verify", &dir, &[]).0, 1);
         assert_eq!(salvage(&dir, &[], 0)["keys"], 4);
     }

@@ -216,13 +216,6 @@ pub trait DiskFile: Send + Sync + 'static {
     /// Drops the unmodified pages of a range from the OS cache, where possible, so that the next
     /// read reaches the device.
     fn evict(&self, _range: Range<u64>) {}
-
-    /// Deallocates a byte range without changing the file length. The caller must not read the
-    /// range until it is rewritten. The default implementation writes zeros.
-    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
-        let length = range.end.min(self.len()?).saturating_sub(range.start);
-        if length == 0 { Ok(()) } else { self.write_at(range.start, &vec![0; length as usize]) }
-    }
 }
 
 /// Copies a file and syncs the copy.

@@ -12,7 +12,7 @@
 
 use crate::expiry::{EXTENSION_MAX, STALL_THRESHOLD};
 use crate::txn::TxnCursor;
-use crate::write::{DeletionProgress, WriteInProgress};
+use crate::write::{DeletionProgress, Interrupted, WriteInProgress};
 use crate::{
     Caller, Command, DeleteRangeRequest, GoRelease, Keyspace, KeyspaceError, KeyspaceResponse,
     KeyspaceResult, LeaseCheckpoint, LeaseGrantRequest, PutRequest, Revision, ValueStore,
@@ -132,19 +132,25 @@ impl<V: ValueStore> Keyspace<V> {
             RemainingWork::Done(_) => unreachable!("completed commands are not resumed"),
             RemainingWork::Put(request) => write
                 .put(request)
-                .map(|(result, read)| Ok(KeyspaceResponse::Put(result).with_read(read))),
+                .map(|(result, read)| KeyspaceResponse::Put(result).with_read(read)),
             RemainingWork::DeleteRange(request, progress) => write
                 .delete_range(request, progress)
-                .map(|(result, read)| Ok(KeyspaceResponse::DeleteRange(result).with_read(read))),
+                .map(|(result, read)| KeyspaceResponse::DeleteRange(result).with_read(read)),
             RemainingWork::Txn(cursor) => write.txn(cursor),
             RemainingWork::Revoke(id) => write
                 .delete_lease_keys(*id)
-                .then(|| Ok(KeyspaceResponse::LeaseRevoke { revision: write.revision() })),
+                .then(|| KeyspaceResponse::LeaseRevoke { revision: write.revision() })
+                .ok_or(Interrupted::Paused),
         };
-        let Some(response) = response else {
-            let at = write.at();
-            self.unfinished = Some(UnfinishedCommand { position, key_count, started_at, at, work });
-            return None;
+        let response = match response {
+            Ok(response) => Ok(response),
+            Err(Interrupted::Failed(error)) => Err(error),
+            Err(Interrupted::Paused) => {
+                let at = write.at();
+                self.unfinished =
+                    Some(UnfinishedCommand { position, key_count, started_at, at, work });
+                return None;
+            }
         };
         write.finish();
         if let RemainingWork::Revoke(id) = work {
@@ -179,8 +185,10 @@ impl<V: ValueStore> Keyspace<V> {
             Command::Put(request) => {
                 self.check_put(&request)?;
                 let mut write = WriteInProgress::begin(self);
-                let Some((result, read)) = write.put(&request) else {
-                    return Ok(RemainingWork::Put(request));
+                let (result, read) = match write.put(&request) {
+                    Ok(put) => put,
+                    Err(Interrupted::Failed(error)) => return Err(error),
+                    Err(Interrupted::Paused) => return Ok(RemainingWork::Put(request)),
                 };
                 write.finish();
                 KeyspaceResponse::Put(result).with_read(read)
@@ -188,11 +196,11 @@ impl<V: ValueStore> Keyspace<V> {
             Command::DeleteRange(request) => {
                 return Ok(RemainingWork::DeleteRange(request, DeletionProgress::default()));
             }
-            Command::Txn(request) => return Ok(RemainingWork::Txn(self.begin_txn(request))),
+            Command::Txn(request) => return Ok(RemainingWork::Txn(self.begin_txn(request)?)),
             Command::Range(request) => {
                 self.view().check_outside_gaps(&request)?;
                 self.view().revision_to_read(request.revision)?;
-                let (result, read) = WriteInProgress::begin(self).read(&request);
+                let (result, read) = WriteInProgress::begin(self).read(&request)?;
                 KeyspaceResponse::Range(result).with_read(read)
             }
             Command::Compact(request) => {

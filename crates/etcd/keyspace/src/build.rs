@@ -6,8 +6,9 @@
 use crate::gaps::Gaps;
 use crate::history::{KeyHistory, KeyRevision};
 use crate::restore::{COUNTER_MAX, SnapshotHead};
-use crate::row::{decode_lease, decode_mark};
+use crate::row::{PUT_OVERHEAD_BYTES, decode_lease, decode_mark};
 use crate::sweep::Sweep;
+use crate::value_length::ValueLength;
 use crate::{Keyspace, Revision, ValueStore};
 use alloc::format;
 use alloc::string::String;
@@ -59,7 +60,8 @@ pub struct KeyspaceBuilder {
 #[derive(Debug)]
 struct PendingIndexEntry {
     key: usize,
-    length: usize,
+    length: u32,
+    frame_bytes: u32,
     key_rev: KeyRevision,
     lease: i64,
 }
@@ -82,8 +84,9 @@ impl KeyspaceBuilder {
         self.leases.push((id, Bytes::copy_from_slice(row)));
     }
 
-    /// Adds the index row of a change. Rows must be added in revision order.
-    pub fn mark(&mut self, at: Revision, row: &[u8]) -> Result<(), RowError> {
+    /// Adds the index row of a change, with the size of its snapshot frame. Rows must be added in
+    /// revision order.
+    pub fn mark(&mut self, at: Revision, row: &[u8], frame_bytes: u32) -> Result<(), RowError> {
         let invalid = |expected: &str| RowError { at: Some(at), expected: expected.into() };
         let (mark, lease, key) =
             decode_mark(at, row).ok_or_else(|| invalid("a valid index row"))?;
@@ -100,7 +103,8 @@ impl KeyspaceBuilder {
         }
         self.entries.push(PendingIndexEntry {
             key: self.keys.len(),
-            length: key.len(),
+            length: u32::try_from(key.len()).map_err(|_| invalid("a shorter key"))?,
+            frame_bytes,
             key_rev: mark,
             lease,
         });
@@ -125,9 +129,10 @@ impl KeyspaceBuilder {
         let order = sorted_indexes(&keys, &entries);
         let mut current: Option<(&[u8], KeyHistory)> = None;
         for entry_index in order {
-            let PendingIndexEntry { key, length, key_rev: mark, lease } =
+            let PendingIndexEntry { key, length, frame_bytes, key_rev: mark, lease } =
                 entries[entry_index as usize];
-            let key = &keys[key..key + length];
+            let key = &keys[key..key + length as usize];
+            let value_bytes = (frame_bytes as usize).checked_sub(PUT_OVERHEAD_BYTES + key.len());
             match &mut current {
                 Some((last, history)) if *last == key => {
                     if !history.can_follow(mark) {
@@ -138,6 +143,7 @@ impl KeyspaceBuilder {
                     }
                     history.push(mark);
                     history.lease = lease;
+                    history.value_length = ValueLength::new(value_bytes);
                 }
                 _ => {
                     if !KeyHistory::can_begin(mark, compacted) {
@@ -148,6 +154,7 @@ impl KeyspaceBuilder {
                     }
                     let mut history = KeyHistory::new(mark);
                     history.lease = lease;
+                    history.value_length = ValueLength::new(value_bytes);
                     if let Some((key, history)) = current.replace((key, history)) {
                         keyspace.index.add(key, history);
                     }
@@ -173,7 +180,7 @@ impl KeyspaceBuilder {
 /// Most keys share a prefix (`/registry/…`) and differ soon after it. The next eight bytes are
 /// stored inline and compared first, for cache locality.
 fn sorted_indexes(keys: &[u8], entries: &[PendingIndexEntry]) -> Vec<u32> {
-    let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length];
+    let key = |row: &PendingIndexEntry| &keys[row.key..row.key + row.length as usize];
     let first = entries.first().map(key).unwrap_or_default();
     let prefix_len = entries.iter().map(key).fold(first.len(), |prefix_len, key| {
         first[..prefix_len].iter().zip(key).take_while(|(a, b)| a == b).count()

@@ -17,7 +17,8 @@ use crate::history::{KeyHistory, KeyRevision};
 use crate::long_query::fetch_cost;
 use crate::view::BorrowedKeyspaceView;
 use crate::{
-    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Op, ReadValues, TxnRequest,
+    Compare, CompareFieldAndValue, CompareOperator, KeyRange, KeyValue, Op, ReadError, ReadValues,
+    TxnRequest,
 };
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, BinaryHeap};
@@ -67,14 +68,14 @@ impl Comparisons {
     pub(crate) fn begin<V: ReadValues>(
         view: &BorrowedKeyspaceView<'_, V>,
         request: &TxnRequest,
-    ) -> Comparisons {
+    ) -> Result<Comparisons, ReadError> {
         let mut comparisons = Comparisons { outcomes: Vec::new(), scan: None };
-        comparisons.add(view, request);
+        comparisons.add(view, request)?;
         if let Some(Scan { compares, waiting, .. }) = comparisons.scan.as_deref_mut() {
             waiting.extend(0..compares.len());
             waiting.sort_unstable_by_key(|&number| Reverse(&compares[number].key));
         }
-        comparisons
+        Ok(comparisons)
     }
 
     /// Scans until the budget is spent. Returns whether all comparisons are decided. Every step
@@ -83,8 +84,8 @@ impl Comparisons {
         &mut self,
         view: &BorrowedKeyspaceView<'_, V>,
         budget: &mut usize,
-    ) -> bool {
-        self.scan.as_mut().is_none_or(|scan| scan.step(view, budget))
+    ) -> Result<bool, ReadError> {
+        self.scan.as_mut().map_or(Ok(true), |scan| scan.step(view, budget))
     }
 
     /// Whether the transaction succeeds, and then each nested one that is reached, in order.
@@ -94,10 +95,15 @@ impl Comparisons {
         path
     }
 
-    fn add<V: ReadValues>(&mut self, view: &BorrowedKeyspaceView<'_, V>, request: &TxnRequest) {
+    fn add<V: ReadValues>(
+        &mut self,
+        view: &BorrowedKeyspaceView<'_, V>,
+        request: &TxnRequest,
+    ) -> Result<(), ReadError> {
         let mut immediate = request.compare.iter().filter(|compare| !compare.needs_scan());
         let scanned = request.compare.iter().filter(|compare| compare.needs_scan());
-        let may_succeed = immediate.all(|compare| view.compare_one(compare));
+        let may_succeed =
+            immediate.try_fold(true, |holds, compare| Ok(holds && view.compare_one(compare)?))?;
         let outcome = if may_succeed && scanned.clone().next().is_some() {
             let scan = self.scan.get_or_insert_default();
             let first = scan.compares.len();
@@ -109,9 +115,9 @@ impl Comparisons {
         };
 
         // Waiting for this level's outcome would take one scan per level.
-        let nested = outcome.reachable(request);
+        let mut nested = outcome.reachable(request);
         self.outcomes.push(outcome);
-        nested.for_each(|(_, txn)| self.add(view, txn));
+        nested.try_for_each(|(_, txn)| self.add(view, txn))
     }
 
     /// Consumes the outcomes in the order of [`Self::add`].
@@ -162,11 +168,11 @@ impl Scan {
         &mut self,
         view: &BorrowedKeyspaceView<'_, V>,
         budget: &mut usize,
-    ) -> bool {
+    ) -> Result<bool, ReadError> {
         'seek: loop {
             // Skip the keys that no comparison covers.
             if self.groups.is_empty() {
-                let Some(&first) = self.waiting.last() else { return true };
+                let Some(&first) = self.waiting.last() else { return Ok(true) };
                 self.next = self.compares[first].key.clone();
             }
 
@@ -175,13 +181,13 @@ impl Scan {
                 let Some(key_rev) = history.get(view.revision) else { continue };
                 if *budget == 0 {
                     self.next = key.clone();
-                    return false;
+                    return Ok(false);
                 }
                 V::maybe_yield();
 
                 self.advance_to(key);
                 let operands = self.groups.iter().map(Group::any_operand);
-                let (kv, cost) = view.compared_fields(history, key_rev, operands);
+                let (kv, cost) = view.compared_fields(history, key_rev, operands)?;
                 *budget = budget.saturating_sub(cost);
                 while let Some(number) = self.groups.iter().find_map(|group| group.violated(&kv)) {
                     self.holds[number] = false;
@@ -191,7 +197,7 @@ impl Scan {
                     continue 'seek;
                 }
             }
-            return true;
+            return Ok(true);
         }
     }
 
@@ -268,13 +274,14 @@ impl Group {
 
 impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     /// Evaluates a comparison that needs no scan.
-    fn compare_one(&self, compare: &Compare) -> bool {
+    fn compare_one(&self, compare: &Compare) -> Result<bool, ReadError> {
         let history = self.index.history(&compare.key);
         match history.and_then(|history| Some((history, history.get(self.revision)?))) {
             Some((history, key_rev)) => {
-                compare.holds_for(&self.compared_fields(history, key_rev, [&compare.operand]).0)
+                Ok(compare
+                    .holds_for(&self.compared_fields(history, key_rev, [&compare.operand])?.0))
             }
-            None => compare.holds_without_keys(),
+            None => Ok(compare.holds_without_keys()),
         }
     }
 
@@ -284,7 +291,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         history: &KeyHistory,
         key_rev: KeyRevision,
         operands: impl IntoIterator<Item = &'o CompareFieldAndValue>,
-    ) -> (KeyValue, usize) {
+    ) -> Result<(KeyValue, usize), ReadError> {
         // The index has every field except the value. It also lacks the lease if a partially
         // applied command has changed the key.
         let lease = history.lease_at(key_rev);
@@ -294,11 +301,11 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             _ => false,
         });
         if !needs_fetch {
-            return (key_rev.without_value(&Bytes::new(), lease.unwrap_or_default()), 1);
+            return Ok((key_rev.without_value(&Bytes::new(), lease.unwrap_or_default()), 1));
         }
-        let kv = self.fetch(key_rev);
+        let kv = self.fetch(key_rev)?;
         let cost = fetch_cost(&kv);
-        (kv, cost)
+        Ok((kv, cost))
     }
 }
 

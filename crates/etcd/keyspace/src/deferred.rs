@@ -11,7 +11,7 @@ use crate::value_length::ValueLength;
 use crate::write::WriteInProgress;
 use crate::{
     Command, KeyRange, KeyValue, KeyspaceResponse, MAX_TXN_OPS, Op, OpResult, RangeRequest,
-    RangeResult, Revision, SortTarget, TxnRequest, ValueStore,
+    RangeResult, ReadError, Revision, SortTarget, TxnRequest, ValueStore,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -164,14 +164,17 @@ fn add_key_lists<'a>(ops: &'a mut [OpResult], lists: &mut Vec<KeyList<'a>>) {
 impl<V: ValueStore> WriteInProgress<'_, V> {
     /// Reads a range at the current sub-revision, or defers it. Either takes little time and
     /// memory. The range's revision must already be validated.
-    pub(crate) fn read(&mut self, request: &RangeRequest) -> (RangeResult, Option<DeferredRead>) {
+    pub(crate) fn read(
+        &mut self,
+        request: &RangeRequest,
+    ) -> Result<(RangeResult, Option<DeferredRead>), ReadError> {
         if !self.keyspace.is_response_awaited {
-            return Default::default();
+            return Ok(Default::default());
         }
         if self.fits_inline(request) {
             let mut fetch = self.view().find(request).expect("the revision was validated");
-            fetch.fetch(&self.keyspace.values, &mut usize::MAX.clone());
-            return (fetch.finish(), None);
+            fetch.fetch(&self.keyspace.values, &mut usize::MAX.clone())?;
+            return Ok((fetch.finish(), None));
         }
 
         // A count at a past revision may visit every key.
@@ -180,7 +183,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         let count = (request.revision <= 0).then(|| self.keyspace.index.count(range, revision));
         let result = RangeResult { revision, count: count.unwrap_or(0), ..RangeResult::default() };
         if count.is_some_and(|count| count == 0 || request.count_only) {
-            return (result, None);
+            return Ok((result, None));
         }
 
         let upto = match self.at() {
@@ -188,7 +191,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
             Revision { main, sub: 0 } => Revision::end_of(main - 1),
             Revision { main, sub } => Revision::new(main, sub - 1),
         };
-        (result, Some(DeferredRead { request: request.clone(), upto, count, matching: None }))
+        Ok((result, Some(DeferredRead { request: request.clone(), upto, count, matching: None })))
     }
 
     /// Like `read`, for the keys that a put or a delete is about to change.
@@ -196,13 +199,13 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         &mut self,
         key: &Bytes,
         range_end: &Bytes,
-    ) -> (Vec<KeyValue>, Option<DeferredRead>) {
+    ) -> Result<(Vec<KeyValue>, Option<DeferredRead>), ReadError> {
         let (result, deferred) = self.read(&RangeRequest {
             key: key.clone(),
             range_end: range_end.clone(),
             ..RangeRequest::default()
-        });
-        (result.kvs, deferred)
+        })?;
+        Ok((result.kvs, deferred))
     }
 
     /// Charges the entire range to the command's inline budget. A range that does not fit exhausts

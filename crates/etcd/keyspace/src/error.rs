@@ -1,6 +1,6 @@
 //! Errors that are returned to clients.
 
-use crate::AuthError;
+use crate::{AuthError, ReadError};
 use alloc::string::String;
 use core::fmt;
 
@@ -52,6 +52,9 @@ pub enum KeyspaceError {
     /// A command that this version cannot apply. The codec rejects these before they reach the
     /// state machine.
     Unsupported(String),
+    /// This member cannot read its data file, and is stopping. Unlike the other errors, this one says
+    /// nothing about the outcome of a write.
+    Unreadable,
 }
 
 impl KeyspaceError {
@@ -76,6 +79,7 @@ impl KeyspaceError {
             | KeyspaceError::LeaseTtlTooLarge => 11, // OUT_OF_RANGE
             KeyspaceError::Auth(error) => error.code(),
             KeyspaceError::Unsupported(_) => 12, // UNIMPLEMENTED
+            KeyspaceError::Unreadable => 14,     // UNAVAILABLE
             KeyspaceError::Corrupt => 15,        // DATA_LOSS
         }
     }
@@ -104,6 +108,7 @@ impl fmt::Display for KeyspaceError {
             KeyspaceError::MemberNotFound => "etcdserver: member not found",
             KeyspaceError::MemberNotLearner => "etcdserver: can only promote a learner member",
             KeyspaceError::TooManyLearners => "etcdserver: too many learner members in cluster",
+            KeyspaceError::Unreadable => "etcdserver: server stopped",
             KeyspaceError::Auth(error) => return error.fmt(f),
             KeyspaceError::Unsupported(feature) => {
                 return write!(f, "etcdserver: {feature} is not supported");
@@ -117,5 +122,11 @@ impl core::error::Error for KeyspaceError {}
 impl From<AuthError> for KeyspaceError {
     fn from(error: AuthError) -> KeyspaceError {
         KeyspaceError::Auth(error)
+    }
+}
+
+impl From<ReadError> for KeyspaceError {
+    fn from(_: ReadError) -> KeyspaceError {
+        KeyspaceError::Unreadable
     }
 }

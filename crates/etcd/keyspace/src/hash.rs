@@ -24,16 +24,14 @@
 //! compaction are one bucket of several. The caller supplies the bytes before and after that bucket
 //! ([`Keyspace::begin_full_hash`]).
 
-mod row;
-
 use crate::checksum::Checksum;
+use crate::row::ChangeRef;
 use crate::view::BorrowedKeyspaceView;
 use crate::{
-    HashKv, KeyChange, KeyRange, Keyspace, KeyspaceError, ReadValues, Revision, ValueStore,
+    HashKv, KeyRange, Keyspace, KeyspaceError, ReadError, ReadValues, Revision, ValueStore,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
-pub use row::etcd_row;
 
 /// Maximum number of cached compaction hashes (etcd: hashStorageMaxSize).
 const CACHED_HASHES_MAX: usize = 10;
@@ -136,7 +134,7 @@ impl<V: ValueStore> Keyspace<V> {
         let mut hash_state = self.hash_state(requested)?;
         Ok(self
             .view()
-            .advance_hash(&mut hash_state, &mut usize::MAX.clone())
+            .advance_hash(&mut hash_state, &mut usize::MAX.clone())?
             .expect("budget is unlimited"))
     }
 
@@ -227,7 +225,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         &self,
         hash_state: &mut HashInProgress,
         budget: &mut usize,
-    ) -> Option<HashKv> {
+    ) -> Result<Option<HashKv>, ReadError> {
         if let Stage::FindLiveKey(from) = &hash_state.stage {
             let from = from.clone();
             let (next, any_key_exists) = self.any_key_exists(hash_state, &from, budget);
@@ -237,12 +235,12 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
                 Some(next) => {
                     hash_state.checksum = Checksum::new();
                     hash_state.stage = Stage::FindLiveKey(next);
-                    return None;
+                    return Ok(None);
                 }
             };
         }
         if let Stage::Rows(from, any_key_exists) = hash_state.stage {
-            match self.hash_rows(hash_state, from, any_key_exists, budget) {
+            match self.hash_rows(hash_state, from, any_key_exists, budget)? {
                 Some(next) => hash_state.stage = Stage::Rows(next, any_key_exists),
                 None => {
                     if let HashSubject::Full(suffix) = &hash_state.subject {
@@ -258,8 +256,8 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             }
         }
         match hash_state.stage {
-            Stage::Done(hash) => Some(hash),
-            Stage::FindLiveKey(_) | Stage::Rows(..) => None,
+            Stage::Done(hash) => Ok(Some(hash)),
+            Stage::FindLiveKey(_) | Stage::Rows(..) => Ok(None),
         }
     }
 
@@ -299,41 +297,44 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         from: Revision,
         any_key_exists: bool,
         budget: &mut usize,
-    ) -> Option<Revision> {
-        let mut row = Vec::new();
-        for (at, change) in self.values.scan(from).take_while(|(at, _)| at.main <= hash_state.upto)
-        {
+    ) -> Result<Option<Revision>, ReadError> {
+        let mut next = None;
+        self.values.visit_rows(from, &mut |row| {
+            let at = row.change.at;
+            if at.main > hash_state.upto {
+                return false;
+            }
             if *budget == 0 {
-                return Some(at);
+                next = Some(at);
+                return false;
             }
+
             *budget -= 1;
-            if at.main <= hash_state.compacted
-                && !self.is_hashed(hash_state, at, &change, any_key_exists)
+            if at.main > hash_state.compacted
+                || self.is_hashed(hash_state, row.change, any_key_exists)
             {
-                continue;
+                let (key, value) = row.bucket_row();
+                let hashed = &row.bytes()[..key.len() + value.len()];
+                hash_state.checksum.update(hashed);
+                *budget = budget.saturating_sub(hashed.len() / BYTES_PER_BUDGET_UNIT);
             }
-            row.clear();
-            etcd_row(at, &change, &mut row);
-            hash_state.checksum.update(&row);
-            *budget = budget.saturating_sub(row.len() / BYTES_PER_BUDGET_UNIT);
-        }
-        None
+            true
+        })?;
+        Ok(next)
     }
 
     /// Whether a change at or below the compaction revision is included in the hash.
     fn is_hashed(
         &self,
         hash_state: &HashInProgress,
-        at: Revision,
-        change: &KeyChange,
+        ChangeRef { at, is_deletion, key, .. }: ChangeRef<'_>,
         any_key_exists: bool,
     ) -> bool {
-        let Some(history) = self.index.history(change.key()) else { return false };
+        let Some(history) = self.index.history(key) else { return false };
         if matches!(hash_state.subject, HashSubject::Full(_)) {
             return history.survives_compaction(at, hash_state.compacted);
         }
-        let deleted_at_compaction =
-            at.main == hash_state.compacted && matches!(change, KeyChange::Delete { .. });
+        let deleted_at_compaction = at.main == hash_state.compacted && is_deletion;
         if any_key_exists {
             history.hashed_change(hash_state.upto).is_some_and(|key_rev| key_rev.at == at)
         } else {

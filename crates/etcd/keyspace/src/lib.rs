@@ -88,7 +88,7 @@ pub use expiry::{LeaseCounts, LeaseFailoverSettings, Renewal, TTL_BUCKETS};
 pub use flush::FlushBatch;
 pub use gaps::{LOST_REVISIONS_MAX, revision_after_restore};
 use hash::CompactionHash;
-pub use hash::{HashInProgress, etcd_row};
+pub use hash::HashInProgress;
 pub use leases::StoredLeaseTtl as LeaseTerms;
 pub use members::{Member, has_configurable_learner_limit};
 pub use range::KeyRange;
@@ -104,11 +104,12 @@ pub use response::{
 };
 pub use restore::SnapshotHead;
 pub use revision::Revision;
+pub use row::etcd_row;
 pub use shared_map::{Counted, LeafMut, LiveCount, SharedMap};
 pub use snapshot::SnapshotCursor;
 pub use values::{
-    FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadValues, UnwrittenChanges,
-    ValueStore,
+    FreezableValueStore, KeyChange, KeyChangeList, MemoryValues, ReadError, ReadValues,
+    UnwrittenChanges, ValueStore, visit_encoded,
 };
 pub use watch::{
     CreateWatchRequest, EventList, LargeRevision, Page, PageRequest, StreamId, WatchDispatcher,

@@ -7,9 +7,6 @@ use crate::view::RangeFetch;
 use crate::{KeyValue, Keyspace, KeyspaceResponse, KeyspaceResult, Query, Renewal, ValueStore};
 use consensus::{LongQueryId, StateMachine};
 
-/// Maximum number of values fetched per batch, since values may be large.
-pub(crate) const FETCH_BATCH_SIZE: usize = 64;
-
 /// Cost of fetching one value, in units of one key deletion.
 const FETCH_COST: usize = 8;
 /// Value bytes per additional `FETCH_COST`.
@@ -64,11 +61,14 @@ impl<V: ValueStore> Keyspace<V> {
         mut range_fetch: RangeFetch,
         pin: Option<u64>,
     ) -> Result<KeyspaceResult, LongQueryId> {
-        if range_fetch.fetch(&self.values, &mut self.keys_per_step.clone()) {
+        let fetched = range_fetch.fetch(&self.values, &mut self.keys_per_step.clone());
+        if fetched != Ok(false) {
             if let Some(pin) = pin {
                 self.pins.remove(&pin);
             }
-            return Ok(Ok(KeyspaceResponse::Range(range_fetch.finish())));
+            return Ok(fetched
+                .map(|_| KeyspaceResponse::Range(range_fetch.finish()))
+                .map_err(Into::into));
         }
         let pin = pin.unwrap_or_else(|| self.pin(self.compacted));
         self.pending_reads.insert(pin, range_fetch);

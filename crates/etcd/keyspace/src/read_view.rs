@@ -2,7 +2,7 @@
 //! commands.
 //!
 //! A view shares the index and values copy-on-write, so it needs no lock and does not block sweeps.
-//! It prevents the reuse of memory and data file pages, so it should be short-lived.
+//! It holds memory and disk space, so it should be short-lived.
 //!
 //! `quick` classifies reads by cost, `chunks` reads a large range incrementally, and `listed` and
 //! `runs` sort and filter it.
@@ -23,14 +23,13 @@ use crate::leases::Leases;
 use crate::view::BorrowedKeyspaceView;
 use crate::{
     FreezableValueStore, HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse,
-    KeyspaceResult, Query, ReadValues,
+    KeyspaceResult, Query, ReadError, ReadValues,
 };
 use alloc::sync::Arc;
 use consensus::Position;
 use core::fmt;
 
-/// A point-in-time view of the keys. Check [`ReadView::is_intact`] after each read, and discard the
-/// result if it is false.
+/// A point-in-time view of the keys.
 pub struct ReadView<V> {
     index: Index,
     values: V,
@@ -84,11 +83,6 @@ impl<V: ReadValues> ReadView<V> {
         self.revision
     }
 
-    /// Whether all value store reads so far have succeeded.
-    pub fn is_intact(&self) -> bool {
-        self.values.is_intact()
-    }
-
     /// Serves a range or read-only transaction, with the same result as the state machine.
     pub fn read(&self, query: &Query) -> KeyspaceResult {
         self.read_from(&self.values, query)
@@ -105,7 +99,11 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Advances a hash by about `budget` keys or rows. Returns the hash once it is complete.
-    pub fn hash_step(&self, hash_state: &mut HashInProgress, mut budget: usize) -> Option<HashKv> {
+    pub fn hash_step(
+        &self,
+        hash_state: &mut HashInProgress,
+        mut budget: usize,
+    ) -> Result<Option<HashKv>, ReadError> {
         self.view().advance_hash(hash_state, &mut budget)
     }
 

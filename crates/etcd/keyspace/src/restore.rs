@@ -76,7 +76,7 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 /// The metadata at the start of a snapshot.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct SnapshotHead {
     /// The last entry included in the snapshot.
     pub applied: Position,

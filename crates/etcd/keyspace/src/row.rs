@@ -1,7 +1,7 @@
 //! Encodes changes and leases as rows of a data file.
 //!
 //! ```text
-//!   change     kind u8, then the snapshot frame's payload without the revision
+//!   change     as in etcd's database file (WireRow)
 //!   mark       kind u8; for a put: created, version, lease as varints; then the key
 //!   lease      the snapshot frame's payload without the id
 //!   head       the start of a snapshot, up to the first lease
@@ -9,10 +9,14 @@
 //!
 //! A *mark* is the index row of a change. It lets startup rebuild the index without reading values.
 //! A snapshot can be assembled from a file's rows: the head, leases ([`lease_frame`]), changes
-//! ([`change_frame`]) and the end frame ([`snapshot_end`]).
+//! ([`ChangeRef::encode_frame`]) and the end frame ([`snapshot_end`]).
 //!
 //! Rows have no checksum, because the storage layer adds one. Decoders return `None` for a
 //! malformed row.
+
+mod wire;
+
+pub use wire::{WireRow, etcd_row};
 
 use crate::history::KeyRevision;
 use crate::leases::StoredLeaseTtl;
@@ -22,75 +26,98 @@ use crate::{KeyChange, KeyValue, Revision};
 use alloc::vec::Vec;
 use bytes::{Buf, BufMut, Bytes};
 
-/// Appends the row of a change.
-pub fn encode_change(change: &KeyChange, out: &mut Vec<u8>) {
-    match change {
-        KeyChange::Put(kv) => {
-            out.push(kind::PUT);
-            out.put_i64_le(kv.create_revision);
-            out.put_i64_le(kv.version);
-            out.put_i64_le(kv.lease);
-            put_bytes(&kv.key, out);
-            put_bytes(&kv.value, out);
-        }
-        KeyChange::Delete { key } => {
-            out.push(kind::DELETION);
-            put_bytes(key, out);
+/// Size of the snapshot frames of a put and of a deletion, without the key and the value. The quota
+/// counts these frames.
+pub(crate) const PUT_OVERHEAD_BYTES: usize = 53;
+pub(crate) const DELETION_OVERHEAD_BYTES: usize = 25;
+
+/// A change that borrows its key and value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct ChangeRef<'a> {
+    /// The revision of the change.
+    pub at: Revision,
+    /// Whether the change is a tombstone, which has only a key.
+    pub is_deletion: bool,
+    /// The key.
+    pub key: &'a [u8],
+    value: &'a [u8],
+    create_revision: i64,
+    version: i64,
+    lease: i64,
+}
+
+impl<'a> ChangeRef<'a> {
+    /// Borrows the change at `at`.
+    pub fn of(at: Revision, change: &'a KeyChange) -> ChangeRef<'a> {
+        match change {
+            KeyChange::Put(kv) => ChangeRef {
+                at,
+                is_deletion: false,
+                key: &kv.key,
+                value: &kv.value,
+                create_revision: kv.create_revision,
+                version: kv.version,
+                lease: kv.lease,
+            },
+            KeyChange::Delete { key } => ChangeRef::deletion(at, key),
         }
     }
-}
 
-/// The size of the row that [`encode_change`] appends.
-pub fn change_bytes(change: &KeyChange) -> usize {
-    match change {
-        KeyChange::Put(kv) => 33 + kv.key.len() + kv.value.len(),
-        KeyChange::Delete { key } => 5 + key.len(),
+    fn deletion(at: Revision, key: &'a [u8]) -> ChangeRef<'a> {
+        ChangeRef { at, is_deletion: true, key, ..ChangeRef::default() }
     }
-}
 
-/// Decodes the change at `at` without copying the row's data.
-pub fn decode_change(at: Revision, mut row: Bytes) -> Option<KeyChange> {
-    let change = match row.try_get_u8().ok()? {
-        kind::PUT => {
-            let create_revision = row.try_get_i64_le().ok()?;
-            let version = row.try_get_i64_le().ok()?;
-            let lease = row.try_get_i64_le().ok()?;
-            let key = take_bytes(&mut row)?;
-            let value = take_bytes(&mut row)?;
-            KeyChange::Put(KeyValue {
-                key,
-                create_revision,
-                mod_revision: at.main,
-                version,
-                value,
-                lease,
-            })
+    /// Returns the change without copying. `owner` must contain its key and value.
+    pub fn share(&self, owner: &Bytes) -> KeyChange {
+        let key = owner.slice_ref(self.key);
+        if self.is_deletion {
+            return KeyChange::Delete { key };
         }
-        kind::DELETION => KeyChange::Delete { key: take_bytes(&mut row)? },
-        _ => return None,
-    };
-    row.is_empty().then_some(change)
-}
+        KeyChange::Put(KeyValue {
+            key,
+            create_revision: self.create_revision,
+            mod_revision: self.at.main,
+            version: self.version,
+            value: owner.slice_ref(self.value),
+            lease: self.lease,
+        })
+    }
 
-fn take_bytes(row: &mut Bytes) -> Option<Bytes> {
-    let length = row.try_get_u32_le().ok()? as usize;
-    (length <= row.len()).then(|| row.split_to(length))
-}
+    /// Appends the snapshot frame.
+    pub fn encode_frame(&self, out: &mut Vec<u8>) {
+        frame(self.kind(), out, |out| {
+            out.put_i64_le(self.at.main);
+            out.put_i64_le(self.at.sub);
+            if self.is_deletion {
+                return put_bytes(self.key, out);
+            }
+            out.put_i64_le(self.create_revision);
+            out.put_i64_le(self.version);
+            out.put_i64_le(self.lease);
+            put_bytes(self.key, out);
+            put_bytes(self.value, out);
+        });
+    }
 
-/// Appends the index row of a change.
-pub fn encode_mark(change: &KeyChange, out: &mut Vec<u8>) {
-    match change {
-        KeyChange::Put(kv) => {
-            out.push(kind::PUT);
-            for number in [kv.create_revision, kv.version, kv.lease] {
+    /// The size of the snapshot frame.
+    pub fn frame_bytes(&self) -> usize {
+        let overhead = if self.is_deletion { DELETION_OVERHEAD_BYTES } else { PUT_OVERHEAD_BYTES };
+        overhead + self.key.len() + self.value.len()
+    }
+
+    /// Appends the index row.
+    pub fn encode_mark(&self, out: &mut Vec<u8>) {
+        out.push(self.kind());
+        if !self.is_deletion {
+            for number in [self.create_revision, self.version, self.lease] {
                 put_varint(number as u64, out);
             }
-            out.extend_from_slice(&kv.key);
         }
-        KeyChange::Delete { key } => {
-            out.push(kind::DELETION);
-            out.extend_from_slice(key);
-        }
+        out.extend_from_slice(self.key);
+    }
+
+    fn kind(&self) -> u8 {
+        if self.is_deletion { kind::DELETION } else { kind::PUT }
     }
 }
 
@@ -152,24 +179,9 @@ pub fn lease_frame(id: i64, row: &[u8], out: &mut Vec<u8>) {
     });
 }
 
-/// Appends a change row as a snapshot frame.
-pub fn change_frame(at: Revision, row: &[u8], out: &mut Vec<u8>) {
-    let Some((&kind, rest)) = row.split_first() else { return };
-    frame(kind, out, |out| {
-        out.put_i64_le(at.main);
-        out.put_i64_le(at.sub);
-        out.extend_from_slice(rest);
-    });
-}
-
 /// The frame size of a lease row.
 pub fn lease_frame_bytes(row: &[u8]) -> u64 {
     13 + row.len() as u64
-}
-
-/// The frame size of a change row.
-pub fn change_frame_bytes(row: &[u8]) -> u64 {
-    20 + row.len() as u64
 }
 
 /// Appends the last frame of a snapshot: the CRC-32C of everything before it.
@@ -200,24 +212,22 @@ mod tests {
     fn rows_round_trip() {
         let at = Revision::new(1 << 40, 3);
         for change in changes() {
+            let borrowed = ChangeRef::of(at, &change);
             let mut row = Vec::new();
+            WireRow::encode(borrowed, &mut row);
+            let row = Bytes::from(row);
+            assert_eq!(WireRow::parse(&row).unwrap().change.share(&row), change);
+
             let mut mark = Vec::new();
-            encode_change(&change, &mut row);
-            assert_eq!(decode_change(at, row.clone().into()), Some(change.clone()));
-            assert_eq!(row.len(), change_bytes(&change));
-            encode_mark(&change, &mut mark);
-            let (found, lease, key) = decode_mark(at, &mark).unwrap();
-            assert_eq!((found.at, key), (at, &change.key()[..]));
-            if let KeyChange::Put(kv) = &change {
-                assert_eq!(
-                    (found.created, found.version, lease),
-                    (kv.create_revision, kv.version, kv.lease)
-                );
-            }
-            let mut out = Vec::new();
-            change_frame(at, &row, &mut out);
-            assert_eq!(out.len() as u64, change_frame_bytes(&row));
+            borrowed.encode_mark(&mut mark);
+            let without_value = decode_mark_as_change(at, &mark).unwrap();
+            assert_eq!(ChangeRef::of(at, &without_value), ChangeRef { value: &[], ..borrowed });
+
+            let mut frame = Vec::new();
+            borrowed.encode_frame(&mut frame);
+            assert_eq!(frame.len(), borrowed.frame_bytes());
         }
+
         let mut row = Vec::new();
         let mut out = Vec::new();
         encode_lease(StoredLeaseTtl { ttl: 60, remaining_ttl: 5 }, &mut row);
@@ -230,21 +240,16 @@ mod tests {
     }
 
     #[test]
-    fn truncated_or_padded_row_is_rejected() {
+    fn truncated_or_padded_row_is_not_the_same_change() {
         for change in changes() {
+            let change = ChangeRef::of(Revision::new(1 << 40, 0), &change);
             let mut row = Vec::new();
-            encode_change(&change, &mut row);
+            WireRow::encode(change, &mut row);
             for length in 0..row.len() {
-                assert_eq!(
-                    decode_change(
-                        Revision::new(1 << 40, 0),
-                        Bytes::copy_from_slice(&row[..length])
-                    ),
-                    None
-                );
+                assert_ne!(WireRow::parse(&row[..length]).map(|row| row.change), Some(change));
             }
             row.push(0);
-            assert_eq!(decode_change(Revision::new(1 << 40, 0), row.into()), None);
+            assert!(WireRow::parse(&row).is_none());
         }
     }
 }

@@ -34,7 +34,8 @@
 use crate::auth::frames;
 use crate::checksum::Checksum;
 use crate::leases::StoredLeaseTtl;
-use crate::{AlarmKind, KeyChange, Keyspace, Member, Revision, SnapshotHead, ValueStore};
+use crate::row::ChangeRef;
+use crate::{AlarmKind, Keyspace, Member, ReadError, Revision, SnapshotHead, ValueStore};
 use alloc::vec::Vec;
 use bytes::Bytes;
 
@@ -151,8 +152,13 @@ impl<V: ValueStore> Keyspace<V> {
                         remaining,
                         &mut out,
                     ) {
-                        Some(next) => *from = next,
-                        None => {
+                        // Without its end frame, the snapshot is rejected.
+                        Err(ReadError) => {
+                            cursor.stage = Stage::Done;
+                            return None;
+                        }
+                        Ok(Some(next)) => *from = next,
+                        Ok(None) => {
                             cursor.stage = Stage::Done;
                             cursor.checksum.update(&out);
                             frame(kind::END, &mut out, |out| {
@@ -194,18 +200,19 @@ impl<V: ValueStore> Keyspace<V> {
         compacted: i64,
         budget: usize,
         out: &mut Vec<u8>,
-    ) -> Option<Revision> {
+    ) -> Result<Option<Revision>, ReadError> {
         let start = out.len();
         let mut skipped = 0;
-        for (at, change) in self.values.scan(from) {
+        for change in self.values.scan(from) {
+            let (at, change) = change?;
             if at.main > revision {
-                return None;
+                break;
             }
             if out.len() - start + skipped >= budget {
                 if out.len() == start {
                     frame(kind::PROGRESS, out, |out| put_revision(at, out));
                 }
-                return Some(at);
+                return Ok(Some(at));
             }
             let needed = at.main > compacted
                 || self
@@ -213,12 +220,12 @@ impl<V: ValueStore> Keyspace<V> {
                     .history(change.key())
                     .is_some_and(|history| history.survives_compaction(at, compacted));
             if needed {
-                change_frame(at, &change, out);
+                ChangeRef::of(at, &change).encode_frame(out);
             } else {
                 skipped += SKIP_COST;
             }
         }
-        None
+        Ok(None)
     }
 }
 
@@ -280,23 +287,6 @@ fn lease_frame(id: i64, lease: StoredLeaseTtl, out: &mut Vec<u8>) {
         out.extend(lease.ttl.to_le_bytes());
         out.extend(lease.remaining_ttl.to_le_bytes());
     });
-}
-
-fn change_frame(at: Revision, change: &KeyChange, out: &mut Vec<u8>) {
-    match change {
-        KeyChange::Put(kv) => frame(kind::PUT, out, |out| {
-            put_revision(at, out);
-            out.extend(kv.create_revision.to_le_bytes());
-            out.extend(kv.version.to_le_bytes());
-            out.extend(kv.lease.to_le_bytes());
-            put_bytes(&kv.key, out);
-            put_bytes(&kv.value, out);
-        }),
-        KeyChange::Delete { key } => frame(kind::DELETION, out, |out| {
-            put_revision(at, out);
-            put_bytes(key, out);
-        }),
-    }
 }
 
 fn put_revision(at: Revision, out: &mut Vec<u8>) {

@@ -73,7 +73,8 @@ impl<V: ValueStore> Keyspace<V> {
     /// The only client-visible effect is the size of the store.
     pub fn sweep(&mut self, mut budget: usize) -> bool {
         if let Some(mut hash_state) = self.compaction_hash.take() {
-            let Some(hash) = self.view().advance_hash(&mut hash_state, &mut budget) else {
+            // After a failed read, the member stops.
+            let Ok(Some(hash)) = self.view().advance_hash(&mut hash_state, &mut budget) else {
                 self.compaction_hash = Some(hash_state);
                 return true;
             };

@@ -7,17 +7,17 @@
 //!    determines the execution path.
 //! 2. Validate all puts on the path.
 //! 3. Validate all ranges on the path: their revisions must be readable.
-//! 4. Execute the path, which can no longer fail.
+//! 4. Execute the path, which can fail only at a read of the data file.
 //!
 //! The first and the last phase run in steps.
 
 use crate::compare::Comparisons;
 use crate::deferred::DeferredRead;
 use crate::view::BorrowedKeyspaceView;
-use crate::write::{DeletionProgress, WriteInProgress};
+use crate::write::{DeletionProgress, Interrupted, WriteInProgress};
 use crate::{
-    Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, MAX_TXN_OPS, Op, OpResult,
-    RangeRequest, ReadValues, TxnRequest, TxnResult, ValueStore,
+    Keyspace, KeyspaceError, KeyspaceResponse, MAX_TXN_OPS, Op, OpResult, RangeRequest, ReadError,
+    ReadValues, TxnRequest, TxnResult, ValueStore,
 };
 use alloc::vec::{IntoIter, Vec};
 use core::mem::take;
@@ -46,16 +46,16 @@ struct Level {
 }
 
 impl<V: ValueStore> Keyspace<V> {
-    pub(crate) fn begin_txn(&self, request: TxnRequest) -> TxnCursor {
-        let comparisons = Comparisons::begin(&self.view(), &request);
-        TxnCursor {
+    pub(crate) fn begin_txn(&self, request: TxnRequest) -> Result<TxnCursor, ReadError> {
+        let comparisons = Comparisons::begin(&self.view(), &request)?;
+        Ok(TxnCursor {
             comparing: Some((request, comparisons)),
             path: IntoIter::default(),
             levels: Vec::new(),
             executed: 0,
             deferred: Vec::new(),
             deletion: DeletionProgress::default(),
-        }
+        })
     }
 
     /// Validates the execution path. After this, the transaction cannot fail.
@@ -72,20 +72,18 @@ impl<V: ValueStore> Keyspace<V> {
 }
 
 impl<V: ValueStore> WriteInProgress<'_, V> {
-    /// Runs a transaction until the step budget is spent. Returns `None` if unfinished.
-    pub(crate) fn txn(&mut self, txn: &mut TxnCursor) -> Option<KeyspaceResult> {
+    /// Runs a transaction until the step budget is spent.
+    pub(crate) fn txn(&mut self, txn: &mut TxnCursor) -> Result<KeyspaceResponse, Interrupted> {
         if let Some((request, comparisons)) = &mut txn.comparing {
             let mut budget = self.keyspace.step_budget;
-            let is_decided = comparisons.step(&self.keyspace.view(), &mut budget);
+            let is_decided = comparisons.step(&self.keyspace.view(), &mut budget)?;
             self.keyspace.step_budget = budget;
             if !is_decided {
-                return None;
+                return Err(Interrupted::Paused);
             }
 
             let path = comparisons.path(request);
-            if let Err(error) = self.keyspace.check_path(request, &path) {
-                return Some(Err(error));
-            }
+            self.keyspace.check_path(request, &path).map_err(Interrupted::Failed)?;
             txn.path = path.into_iter();
             txn.levels.push(Level::begin(take(request), &mut txn.path));
             txn.comparing = None;
@@ -94,10 +92,10 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         let result = self.execute_path(txn)?;
         self.keyspace.counts.txns += u64::from(txn.executed > 1);
         let response = KeyspaceResponse::Txn(TxnResult { revision: self.revision(), ..result });
-        Some(Ok(response.with_deferred(take(&mut txn.deferred))))
+        Ok(response.with_deferred(take(&mut txn.deferred)))
     }
 
-    fn execute_path(&mut self, txn: &mut TxnCursor) -> Option<TxnResult> {
+    fn execute_path(&mut self, txn: &mut TxnCursor) -> Result<TxnResult, Interrupted> {
         let TxnCursor { path, levels, executed, deferred, deletion, .. } = txn;
         loop {
             let level = levels.last_mut().expect("the outermost level ends the loop");
@@ -111,7 +109,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
                 Some(op) => {
                     // An ordinary transaction is too short to be worth interrupting.
                     if *executed >= MAX_TXN_OPS && self.keyspace.step_budget == 0 {
-                        return None;
+                        return Err(Interrupted::Paused);
                     }
                     let (result, read) = self.execute_op(op, deletion)?;
                     self.charge(usize::from(*executed >= MAX_TXN_OPS));
@@ -123,7 +121,7 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
                     let result = take(&mut level.result);
                     levels.pop();
                     if levels.is_empty() {
-                        return Some(result);
+                        return Ok(result);
                     }
                     OpResult::Txn(result)
                 }
@@ -139,12 +137,12 @@ impl<V: ValueStore> WriteInProgress<'_, V> {
         &mut self,
         op: &Op,
         deletion: &mut DeletionProgress,
-    ) -> Option<(OpResult, Option<DeferredRead>)> {
+    ) -> Result<(OpResult, Option<DeferredRead>), Interrupted> {
         match op {
             Op::Range(range) => {
                 self.keyspace.counts.ranges += 1;
-                let (result, read) = self.read(range);
-                Some((OpResult::Range(result), read))
+                let (result, read) = self.read(range)?;
+                Ok((OpResult::Range(result), read))
             }
             Op::Put(put) => self.put(put).map(|(result, read)| (OpResult::Put(result), read)),
             Op::DeleteRange(delete) => self
@@ -181,8 +179,8 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
         &self,
         request: &'r TxnRequest,
     ) -> Result<(bool, Vec<&'r RangeRequest>), KeyspaceError> {
-        let mut comparisons = Comparisons::begin(self, request);
-        while !comparisons.step(self, &mut usize::MAX.clone()) {}
+        let mut comparisons = Comparisons::begin(self, request)?;
+        while !comparisons.step(self, &mut usize::MAX.clone())? {}
         let succeeded = comparisons.path(request)[0];
 
         let ranges = request.branch(succeeded).iter().map(|op| match op {

@@ -4,8 +4,8 @@ use core::sync::atomic::{AtomicUsize, Ordering};
 
 const UNKNOWN: usize = usize::MAX;
 
-/// A lazily cached length, unknown after startup because startup reads no values. The first reader
-/// to measure the value stores it through the shared index. Races are benign, since all readers
+/// A lazily cached length, unknown after a restore from a snapshot. The first reader to
+/// measure the value stores it through the shared index. Races are benign, since all readers
 /// measure the same value.
 #[derive(Debug)]
 pub(crate) struct ValueLength(AtomicUsize);

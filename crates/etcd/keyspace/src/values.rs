@@ -1,9 +1,11 @@
 //! The value store: every change, by revision.
 
+use crate::row::{ChangeRef, WireRow};
 use crate::shared_map::{Counted, SharedMap};
 use crate::{KeyValue, Revision};
 use alloc::vec::Vec;
 use bytes::Bytes;
+use core::fmt;
 
 /// The change of one key at one revision.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -42,36 +44,65 @@ impl Counted for Revision {}
 /// Memory overhead per change, excluding the key and value data.
 const OVERHEAD: usize = size_of::<(Revision, KeyChange)>();
 
-/// Read access to changes by revision.
-///
-/// If a read fails, the store records the failure and returns an arbitrary result. The driver must
-/// check for a failure before sending a response.
-pub trait ReadValues {
-    /// The change at `at`.
-    fn get(&self, at: Revision) -> Option<KeyChange>;
+/// A change could not be read. The store keeps the cause, and the member must stop.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReadError;
 
-    /// The changes at `revisions`, in the same order. Override this if batched lookups are faster.
-    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
-        revisions.iter().map(|at| self.get(*at)).collect()
+impl fmt::Display for ReadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the data file cannot be read")
     }
+}
+
+impl core::error::Error for ReadError {}
+
+/// Read access to changes by revision.
+pub trait ReadValues {
+    /// The change at `at`, which must exist.
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError>;
 
     /// Returns a function that gets one change at a time. A store may be faster when the revisions
-    /// ascend and lie close together.
-    fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
+    /// lie close together.
+    fn reader(&self) -> impl FnMut(Revision) -> Result<KeyChange, ReadError> {
         |at| self.get(at)
     }
 
     /// All changes from `from` on, in order.
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)>;
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>>;
+
+    /// Passes the changes from `from` on to `visit` in wire form, until it returns false. Override
+    /// this if the store holds them in that form.
+    fn visit_rows(
+        &self,
+        from: Revision,
+        visit: &mut dyn FnMut(WireRow<'_>) -> bool,
+    ) -> Result<(), ReadError> {
+        visit_encoded(self.scan(from), visit)
+    }
 
     /// The store may let other threads run. Reads call this for each key and each comparison of a
     /// sort, so it must be cheap.
     fn maybe_yield() {}
+}
 
-    /// Whether all reads so far have succeeded. Results produced after a failure are invalid.
-    fn is_intact(&self) -> bool {
-        true
+/// Encodes each change and passes it to `visit`, until that returns false.
+pub fn visit_encoded(
+    changes: impl Iterator<Item = Result<(Revision, KeyChange), ReadError>>,
+    visit: &mut dyn FnMut(WireRow<'_>) -> bool,
+) -> Result<(), ReadError> {
+    let mut row = Vec::new();
+    for change in changes {
+        let (at, change) = change?;
+        row.clear();
+        WireRow::encode(ChangeRef::of(at, &change), &mut row);
+        if !visit(WireRow::parse(&row).expect("an encoded row is valid")) {
+            break;
+        }
     }
+    Ok(())
 }
 
 /// Stores the content of each change. The in-memory index in [`crate::Keyspace`] tracks which
@@ -83,6 +114,12 @@ pub trait ValueStore: ReadValues {
     /// Whether the store is write-behind, so the keyspace must track changes for
     /// [`crate::Keyspace::flush`].
     const WRITES_BEHIND: bool = false;
+
+    /// Whether no read has failed, here or in a view. A command that fails at a read is applied only
+    /// in part, so the state must then be neither served nor flushed.
+    fn is_intact(&self) -> bool {
+        true
+    }
 
     /// Stores a change. `at` is greater than every previous revision.
     fn put(&mut self, at: Revision, change: KeyChange);
@@ -109,11 +146,6 @@ pub trait ValueStore: ReadValues {
     /// Takes the puts and removals since the last call. Empty unless the store is write-behind.
     fn take_unwritten(&mut self) -> UnwrittenChanges {
         UnwrittenChanges::default()
-    }
-
-    /// Whether the last taken batch has left removals for the next one.
-    fn has_deferred_removals(&self) -> bool {
-        false
     }
 
     /// Marks the last taken batch as durable, so its memory can be freed.
@@ -188,12 +220,16 @@ pub struct MemoryValues {
 }
 
 impl ReadValues for MemoryValues {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
-        self.changes.get(&at).map(|(_, change)| change.clone())
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError> {
+        let (_, change) = self.changes.get(&at).unwrap_or_else(|| panic!("no change at {at}"));
+        Ok(change.clone())
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.changes.iter_from(&from).cloned()
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
+        self.changes.iter_from(&from).cloned().map(Ok)
     }
 }
 

@@ -2,11 +2,11 @@
 
 use crate::history::KeyRevision;
 use crate::index::Index;
-use crate::long_query::{FETCH_BATCH_SIZE, fetch_cost};
+use crate::long_query::fetch_cost;
 use crate::sorted::{SortedBatch, sorted_batch};
 use crate::{
-    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeRequest, RangeResult, ReadValues, Revision,
-    SortOrder, SortTarget,
+    KeyChange, KeyRange, KeyValue, KeyspaceError, RangeRequest, RangeResult, ReadError, ReadValues,
+    Revision, SortOrder, SortTarget,
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             // Fast path for the most common request, a single-key get.
             let at = self.revision_to_read(request.revision)?;
             let key_rev = self.index.history(&request.key).and_then(|history| history.get(at));
-            let kvs = Vec::from_iter(key_rev.map(|key_rev| self.fetch(key_rev)));
+            let kvs = Vec::from_iter(key_rev.map(|key_rev| self.fetch(key_rev)).transpose()?);
             return Ok(RangeResult {
                 revision: self.revision,
                 count: kvs.len() as i64,
@@ -46,7 +46,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             });
         }
         let mut range_fetch = self.find(request)?;
-        range_fetch.fetch(self.values, &mut usize::MAX.clone());
+        range_fetch.fetch(self.values, &mut usize::MAX.clone())?;
         Ok(range_fetch.finish())
     }
 
@@ -79,7 +79,7 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
             .filter(|(_, hit)| needs_values || hit.lease.is_none())
             .map(|(position, hit)| UnfetchedValue { at: hit.key_rev.at, position })
             .collect();
-        // Fetch in revision order, so that each file page is read once.
+        // Fetch in revision order, so that neighbors share a read.
         missing.sort_unstable_by_key(|missing| missing.at);
         Ok(RangeFetch {
             result: RangeResult {
@@ -123,8 +123,8 @@ impl<V: ReadValues> BorrowedKeyspaceView<'_, V> {
     }
 
     /// Reads a put from the value store.
-    pub(crate) fn fetch(&self, key_rev: KeyRevision) -> KeyValue {
-        expect_put(key_rev.at, self.values.get(key_rev.at))
+    pub(crate) fn fetch(&self, key_rev: KeyRevision) -> Result<KeyValue, ReadError> {
+        Ok(expect_put(key_rev.at, self.values.get(key_rev.at)?))
     }
 
     /// Rejects a read at a revision of a lost history. The result must not affect the state (see
@@ -178,28 +178,25 @@ struct SortByValue {
 
 impl RangeFetch {
     /// Fetches values until the budget is spent ([`fetch_cost`]). Returns whether all are fetched.
-    pub(crate) fn fetch<V: ReadValues>(&mut self, values: &V, budget: &mut usize) -> bool {
-        while *budget > 0 {
-            let missing = &self.missing[self.fetched..];
-            if missing.is_empty() {
-                return true;
+    pub(crate) fn fetch<V: ReadValues>(
+        &mut self,
+        values: &V,
+        budget: &mut usize,
+    ) -> Result<bool, ReadError> {
+        let mut read = values.reader();
+        while *budget > 0
+            && let Some(&UnfetchedValue { at, position }) = self.missing.get(self.fetched)
+        {
+            let kv = expect_put(at, read(at)?);
+            *budget = budget.saturating_sub(fetch_cost(&kv));
+            if self.needs_values {
+                self.result.kvs[position] = kv;
+            } else {
+                self.result.kvs[position].lease = kv.lease;
             }
-            let missing = &missing[..missing.len().min(FETCH_BATCH_SIZE).min(*budget)];
-            let revisions: Vec<Revision> = missing.iter().map(|missing| missing.at).collect();
-            for (&UnfetchedValue { at, position }, change) in
-                missing.iter().zip(values.get_all(&revisions))
-            {
-                let kv = expect_put(at, change);
-                *budget = budget.saturating_sub(fetch_cost(&kv));
-                if self.needs_values {
-                    self.result.kvs[position] = kv;
-                } else {
-                    self.result.kvs[position].lease = kv.lease;
-                }
-            }
-            self.fetched += missing.len();
+            self.fetched += 1;
         }
-        self.fetched == self.missing.len()
+        Ok(self.fetched == self.missing.len())
     }
 
     /// Builds the final result after all values are fetched.
@@ -219,9 +216,9 @@ impl RangeFetch {
 }
 
 /// Unwraps a change that the index lists as a put.
-pub(crate) fn expect_put(at: Revision, change: Option<KeyChange>) -> KeyValue {
+pub(crate) fn expect_put(at: Revision, change: KeyChange) -> KeyValue {
     match change {
-        Some(KeyChange::Put(kv)) => kv,
+        KeyChange::Put(kv) => kv,
         other => panic!("index has a put at {at}, but the value store has {other:?}"),
     }
 }

@@ -7,7 +7,7 @@ use crate::shared_values::SHARED_BYTES_MIN;
 use crate::view::BorrowedKeyspaceView;
 use crate::{
     DeleteRangeRequest, DeleteRangeResult, KeyChange, KeyRange, KeyValue, Keyspace, KeyspaceError,
-    PutRequest, PutResult, Revision, ValueStore,
+    PutRequest, PutResult, ReadError, Revision, ValueStore,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -18,6 +18,19 @@ pub(crate) struct WriteInProgress<'a, V> {
     pub(crate) keyspace: &'a mut Keyspace<V>,
     /// The revision of the next change.
     at: Revision,
+}
+
+/// The reason that a step of a command has no result.
+pub(crate) enum Interrupted {
+    /// The step's budget is spent.
+    Paused,
+    Failed(KeyspaceError),
+}
+
+impl From<ReadError> for Interrupted {
+    fn from(error: ReadError) -> Interrupted {
+        Interrupted::Failed(error.into())
+    }
 }
 
 /// The progress of a deletion.
@@ -63,18 +76,18 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         self.keyspace.revision
     }
 
-    /// Puts a key. The request must already be validated ([`Keyspace::check_put`]). Returns `None`,
-    /// without any effect, if the put has to wait for the next step.
+    /// Puts a key. The request must already be validated ([`Keyspace::check_put`]). It has no effect
+    /// if it pauses.
     pub(crate) fn put(
         &mut self,
         request: &PutRequest,
-    ) -> Option<(PutResult, Option<DeferredRead>)> {
+    ) -> Result<(PutResult, Option<DeferredRead>), Interrupted> {
         if request.ignore_value && self.keyspace.step_budget == 0 {
-            return None;
+            return Err(Interrupted::Paused);
         }
         self.keyspace.counts.puts += 1;
         let (mut prev_kvs, deferred) = if request.prev_kv {
-            self.read_previous(&request.key, &Bytes::new())
+            self.read_previous(&request.key, &Bytes::new())?
         } else {
             Default::default()
         };
@@ -94,7 +107,7 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
                 lease = history.lease;
             }
             if request.ignore_value {
-                let previous = self.view().fetch(history.latest());
+                let previous = self.view().fetch(history.latest())?;
                 repeated = Some(history.latest().at);
                 self.charge(fetch_cost(&previous));
                 value = previous.value;
@@ -106,17 +119,17 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
             value = Bytes::copy_from_slice(&value);
         }
         self.put_value(&request.key, value, lease, repeated);
-        Some((result, deferred))
+        Ok((result, deferred))
     }
 
-    /// Runs one step of a delete. Returns `None` if unfinished.
+    /// Runs one step of a delete.
     pub(crate) fn delete_range(
         &mut self,
         request: &DeleteRangeRequest,
         progress: &mut DeletionProgress,
-    ) -> Option<(DeleteRangeResult, Option<DeferredRead>)> {
+    ) -> Result<(DeleteRangeResult, Option<DeferredRead>), Interrupted> {
         if progress.next.is_none() && request.prev_kv {
-            let (prev_kvs, deferred) = self.read_previous(&request.key, &request.range_end);
+            let (prev_kvs, deferred) = self.read_previous(&request.key, &request.range_end)?;
             progress.prev_kvs = prev_kvs;
             progress.deferred = deferred.map(Box::new);
         }
@@ -126,13 +139,13 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         progress.deleted += deleted;
         progress.next = next;
         if progress.next.is_some() {
-            return None;
+            return Err(Interrupted::Paused);
         }
 
         self.keyspace.counts.deletes += 1;
         let DeletionProgress { deleted, prev_kvs, deferred, .. } = core::mem::take(progress);
         let result = DeleteRangeResult { revision: self.revision(), deleted, prev_kvs };
-        Some((result, deferred.map(|read| *read)))
+        Ok((result, deferred.map(|read| *read)))
     }
 
     /// Deletes a revoked lease's keys in order, so that all members assign the same sub-revisions.

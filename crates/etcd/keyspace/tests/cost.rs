@@ -12,8 +12,8 @@ use keyspace::{
     CompareFieldAndValue, CompareOperator, DeleteRangeRequest, DowngradeState, FreezableValueStore,
     GoRelease, KeyChange, KeyValue, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult,
     LeaseCheckpoint, LeaseGrantRequest, Member, MemberChange, MemoryValues, Op, PasswordHash,
-    Permission, PermissionKind, PermissionQuery, PutRequest, Query, RangeRequest, ReadValues,
-    Revision, SortOrder, SortTarget, TxnRequest, ValueStore,
+    Permission, PermissionKind, PermissionQuery, PutRequest, Query, RangeRequest, ReadError,
+    ReadValues, Revision, SortOrder, SortTarget, TxnRequest, ValueStore,
 };
 use std::cell::Cell;
 use std::iter::successors;
@@ -37,16 +37,19 @@ thread_local! {
 struct CopyingStore(MemoryValues);
 
 impl ReadValues for CopyingStore {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError> {
         READS.set(READS.get() + 1);
         let mut change = self.0.get(at)?;
         if let KeyChange::Put(kv) = &mut change {
             kv.value = Bytes::copy_from_slice(&kv.value);
         }
-        Some(change)
+        Ok(change)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
         self.0.scan(from).inspect(|_| Self::maybe_yield())
     }
 

@@ -1,6 +1,8 @@
 //! A value store for tests of what is read, and from where.
 
-use keyspace::{FreezableValueStore, KeyChange, MemoryValues, ReadValues, Revision, ValueStore};
+use keyspace::{
+    FreezableValueStore, KeyChange, MemoryValues, ReadError, ReadValues, Revision, ValueStore,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -27,12 +29,15 @@ impl CountingStore {
 }
 
 impl ReadValues for CountingStore {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError> {
         self.gets.fetch_add(1, Relaxed);
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
         self.values.scan(from).inspect(|_| _ = self.scanned.fetch_add(1, Relaxed))
     }
 }

@@ -65,7 +65,7 @@ fn only_readable_revisions_can_be_hashed() {
 fn peer_hash(machine: &mut Machine, revision: i64) -> (i64, u32, i64) {
     let mut hashing = machine.keyspace.begin_hash(revision).unwrap();
     let hash = loop {
-        if let Some(hash) = machine.keyspace.read_view().hash_step(&mut hashing, 1) {
+        if let Ok(Some(hash)) = machine.keyspace.read_view().hash_step(&mut hashing, 1) {
             break hash;
         }
     };
@@ -142,13 +142,13 @@ fn running_hash_is_isolated_from_later_writes() {
     }
     let expected = peer_hash(&mut machine, 0);
     let mut hashing = machine.keyspace.begin_hash(0).unwrap();
-    assert_eq!(machine.keyspace.read_view().hash_step(&mut hashing, 3), None);
+    assert_eq!(machine.keyspace.read_view().hash_step(&mut hashing, 3), Ok(None));
     machine.put(put("0", "later")).unwrap();
     machine.delete(delete("1", "4"));
     machine.compact(23).unwrap();
     while machine.keyspace.sweep(10) && !machine.keyspace.is_sweep_blocked() {}
     assert!(machine.keyspace.is_sweep_blocked(), "a running hash holds back the sweep");
-    let hash = machine.keyspace.read_view().hash_step(&mut hashing, 1000).unwrap();
+    let hash = machine.keyspace.read_view().hash_step(&mut hashing, 1000).unwrap().unwrap();
     assert_eq!((hash.revision, hash.hash, hash.compact_revision), expected);
     machine.keyspace.end_hash(hashing);
     assert!(!machine.keyspace.is_sweep_blocked());

@@ -27,10 +27,11 @@ fn keyspace_is_rebuilt_from_rows() {
     let head = machine.keyspace.flush().head;
     let mut builder = KeyspaceBuilder::new(&head).unwrap();
     let mut values = MemoryValues::default();
-    for (at, change) in machine.keyspace.values().scan(Revision::default()) {
+    for (at, change) in machine.keyspace.values().scan(Revision::default()).map(Result::unwrap) {
         let mut mark = Vec::new();
-        row::encode_mark(&change, &mut mark);
-        builder.mark(at, &mark).unwrap();
+        let borrowed = row::ChangeRef::of(at, &change);
+        borrowed.encode_mark(&mut mark);
+        builder.mark(at, &mark, borrowed.frame_bytes() as u32).unwrap();
         values.put(at, change);
     }
     let mut built = Machine { keyspace: builder.finish(values).unwrap() };
@@ -85,7 +86,7 @@ proptest! {
         }
         for (main, sub, mark) in &marks {
             // A real member stops at a rejected row. The test continues with the next one.
-            let _ = builder.mark(Revision::new(*main, *sub), mark);
+            let _ = builder.mark(Revision::new(*main, *sub), mark, 60);
         }
         let built: Result<Keyspace<MemoryValues>, _> = builder.finish(MemoryValues::default());
         if let Ok(mut built) = built {
@@ -94,14 +95,13 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_row_is_rejected_or_round_trips(bytes in prop::collection::vec(any::<u8>(), 0..60), kind in 6..8u8) {
-        let at = Revision::new(5, 0);
-        for row in [bytes.clone(), [vec![kind], bytes].concat()] {
-            let row = Bytes::from(row);
-            if let Some(change) = row::decode_change(at, row.clone()) {
+    fn arbitrary_row_is_rejected_or_round_trips(fields in prop::collection::vec(0..52u8, 0..12)) {
+        for start in [&b"\0\0\0\0\0\0\0\0_\0\0\0\0\0\0\0\0"[..], b"\0\0\0\0\0\0\0\x05_\0\0\0\0\0\0\0\0t"] {
+            let bytes = [start, &fields].concat();
+            if let Some(parsed) = row::WireRow::parse(&bytes) {
                 let mut reencoded = Vec::new();
-                row::encode_change(&change, &mut reencoded);
-                prop_assert_eq!(Bytes::from(reencoded), row);
+                row::WireRow::encode(parsed.change, &mut reencoded);
+                prop_assert_eq!(row::WireRow::parse(&reencoded).unwrap().change, parsed.change);
             }
         }
     }

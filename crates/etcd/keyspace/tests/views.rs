@@ -192,15 +192,16 @@ fn space_scan_matches_the_stored_rows_despite_concurrent_writes() {
     }
     machine.delete(delete("k/2", ""));
     let mut expected = 0;
-    for (_, change) in machine
+    for (at, change) in machine
         .keyspace
         .values()
         .scan(Revision::default())
+        .map(Result::unwrap)
         .filter(|(_, change)| change.key().starts_with(b"k/"))
     {
         let mut encoded = Vec::new();
-        row::encode_change(&change, &mut encoded);
-        expected += row::change_frame_bytes(&encoded);
+        row::ChangeRef::of(at, &change).encode_frame(&mut encoded);
+        expected += encoded.len() as u64;
     }
     let mut cursor = SpaceCursor::new("k/".into(), machine.keyspace.revision());
     let mut changes = Vec::new();
@@ -208,6 +209,7 @@ fn space_scan_matches_the_stored_rows_despite_concurrent_writes() {
         .keyspace
         .read_view()
         .space_step(&mut cursor, 1, &mut |_, bytes, is_current| changes.push((bytes, is_current)))
+        .unwrap()
     {
         machine.put(put("k/1", "later")).unwrap();
     }

@@ -68,7 +68,8 @@ impl Member {
         self.watches.advance(Instant::ZERO, &self.keyspace);
         if let Some(request) = self.watches.replay(&self.keyspace) {
             cost.pages += 1;
-            self.watches.on_page_read(&self.keyspace, request.read(&self.keyspace.read_view()));
+            self.watches
+                .on_page_read(&self.keyspace, request.read(&self.keyspace.read_view()).unwrap());
         }
         cost.reads += self.keyspace.values().take_reads();
 

@@ -178,7 +178,7 @@ impl World {
         let from = Revision::new(self.leader.revision() + 1, 0);
         let _ = self.leader.apply(position, command.clone(), &mut Vec::new());
         let previous = self.live_keys.clone();
-        for (at, change) in self.leader.values().scan(from) {
+        for (at, change) in self.leader.values().scan(from).map(Result::unwrap) {
             let key = change.key().clone();
             let creation =
                 matches!(&change, KeyChange::Put(kv) if kv.create_revision == kv.mod_revision);
@@ -224,7 +224,7 @@ impl World {
         if self.rng.one_in(1, 10) {
             return self.watches.on_page_failed();
         }
-        let page = request.read(&self.member.read_view());
+        let page = request.read(&self.member.read_view()).unwrap();
         for _ in 0..self.rng.below(3) {
             self.write();
             let (position, command) = self.log.pop_front().unwrap();
@@ -413,7 +413,7 @@ impl World {
                 self.pending_page = self.watches.replay(&self.member);
             }
             if let Some(request) = self.pending_page.take() {
-                let page = request.read(&self.member.read_view());
+                let page = request.read(&self.member.read_view()).unwrap();
                 self.watches.on_page_read(&self.member, page);
             }
             self.verify_responses();

@@ -106,8 +106,7 @@ impl<Proof: Copy> Flusher<Proof> {
         self.dirty_since.get_or_insert(now);
         let at_entry_limit =
             machine.applied().index - self.flushed.index >= self.options.compact_log_entries;
-        let has_backlog = machine.values().waiting_bytes() >= self.limits.bytes
-            || machine.values().has_deferred_removals();
+        let has_backlog = machine.values().waiting_bytes() >= self.limits.bytes;
         has_waiters || at_entry_limit || has_backlog || now >= self.deadline()
     }
 

@@ -11,9 +11,8 @@
 //!              flusher         write changes to the data file when a flush is due
 //! ```
 //!
-//! The order matters: watchers must read events before the sweeper frees them. Results of a failed
-//! data file read must never leave the member, so each step checks for read errors before it emits
-//! its effects.
+//! The order matters: watchers must read events before the sweeper frees them. A failed read of the
+//! data file ends the iteration before the effects of its step are emitted.
 //!
 //! The crate also makes the decisions that precede a request: [`MembershipCheck`],
 //! [`AutoPromotion`], [`SharedReadIndex`], [`RenewedBatch`], [`WriteQueue`], [`CandidateKey`],
@@ -80,8 +79,8 @@ use alloc::vec::Vec;
 use consensus::{Instant, Position, Snapshot, StateMachine};
 use flusher::Flusher;
 use keyspace::{
-    FlushBatch, HashKv, Keyspace, KeyspaceResult, Page, PageRequest, StreamId, ValueStore,
-    WatchDispatcher, WatchResponse,
+    FlushBatch, HashKv, Keyspace, KeyspaceResult, Page, PageRequest, ReadError, StreamId,
+    ValueStore, WatchDispatcher, WatchResponse,
 };
 use replica::{Codec, Replica, RequestResult, RequestToken};
 use sweeper::Sweeper;
@@ -275,8 +274,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
     }
 
     /// Completes a [`HousekeepingEffect::Read`].
-    pub fn on_page(&mut self, file: DataFileId, page: Page) {
-        self.watchers.on_page((file == self.file).then_some(page));
+    pub fn on_page(&mut self, file: DataFileId, page: Result<Page, ReadError>) {
+        self.watchers.on_page(page.ok().filter(|_| file == self.file));
     }
 
     /// Completes a [`HousekeepingEffect::Hash`]. The next iteration sends the response.
@@ -305,7 +304,7 @@ impl<Proof: Copy> Housekeeping<Proof> {
             // A peer's snapshot has replaced that file.
             return None;
         }
-        self.sweeper.on_flushed(machine.values().has_deferred_removals());
+        self.sweeper.on_flushed();
         self.flusher.on_flushed(position, proof, machine)
     }
 

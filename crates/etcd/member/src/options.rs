@@ -9,9 +9,7 @@ pub struct Options {
     pub flush_delay_max: Duration,
     /// If set, changes are flushed once no entry was applied for this duration.
     pub idle_flush_delay: Option<Duration>,
-    /// Number of pending bytes that triggers a flush. Their pages should fit in half of the data
-    /// file's cache, or redb spills the excess, reads it back and writes it again. A large value's
-    /// page may be twice its size.
+    /// Number of pending bytes that triggers a flush.
     pub flush_bytes: usize,
     /// If set, each flush uses random limits: 75 to 100% of `flush_delay_max` and 50 to 150% of
     /// `flush_bytes`.

@@ -152,7 +152,7 @@ impl SpaceView<'_> {
     /// See the [module documentation](self).
     pub fn decide(&self) -> SpaceAction {
         let own = self.own.space;
-        // Large values take up to twice their size in the data file.
+        // With its index, a small value can take up to twice its size in the data file.
         let snapshot_helps = self.leader.is_some_and(|leader| {
             leader.can_relieve(self.own)
                 && leader.data_bytes.is_some_and(|bytes| bytes.saturating_mul(2) < self.spare_bytes)

@@ -17,7 +17,7 @@ use core::time::Duration;
 use etcd_wire::buckets::{after_keys, before_keys};
 use keyspace::{
     HashInProgress, HashKv, Keyspace, KeyspaceError, KeyspaceResponse, KeyspaceResult, Query,
-    ReadValues, ReadView, ValueStore,
+    ReadError, ReadValues, ReadView, ValueStore,
 };
 use replica::RequestToken;
 
@@ -51,7 +51,7 @@ pub(crate) struct Sweeper {
     /// Requests waiting for a finished sweep to become durable, each with the value of `flushes`
     /// that guarantees it.
     flush_waiters: Vec<(u64, RequestToken)>,
-    /// Number of completed flushes that included all earlier removals.
+    /// Number of completed flushes.
     flushes: u64,
     /// Steps still allowed while the disk is behind.
     step_credit: usize,
@@ -75,8 +75,9 @@ pub struct HashJob {
 
 impl HashJob {
     /// Computes the checksum. `view` must be at least as recent as the job.
-    pub fn run<V: ReadValues>(&mut self, view: &ReadView<V>) -> HashKv {
-        view.hash_step(&mut self.hashing, usize::MAX).expect("an unbounded step completes the hash")
+    pub fn run<V: ReadValues>(&mut self, view: &ReadView<V>) -> Result<HashKv, ReadError> {
+        let hash = view.hash_step(&mut self.hashing, usize::MAX)?;
+        Ok(hash.expect("an unbounded step completes the hash"))
     }
 }
 
@@ -181,8 +182,8 @@ impl Sweeper {
         }
     }
 
-    pub(crate) fn on_flushed(&mut self, has_deferred_removals: bool) {
-        self.flushes += u64::from(!has_deferred_removals);
+    pub(crate) fn on_flushed(&mut self) {
+        self.flushes += 1;
         self.step_credit = STEPS_PER_FLUSH;
     }
 
@@ -293,7 +294,7 @@ mod tests {
         mut jobs: Vec<HashJob>,
     ) -> HashKv {
         assert_eq!(jobs.len(), 1);
-        let hash = jobs[0].run(&machine.read_view());
+        let hash = jobs[0].run(&machine.read_view()).unwrap();
         sweeper.on_hashed(jobs.remove(0), hash, machine);
         hash
     }
@@ -394,7 +395,7 @@ mod tests {
             driver.spent
         };
         assert_eq!(run_iteration(&mut sweeper, false), 0, "no credit before a flush");
-        sweeper.on_flushed(false);
+        sweeper.on_flushed();
         assert_eq!(run_iteration(&mut sweeper, false), STEPS_PER_FLUSH, "a flush grants credit");
         assert_eq!(run_iteration(&mut sweeper, false), 0, "the credit is used up");
         assert!(run_iteration(&mut sweeper, true) > STEPS_PER_FLUSH);
@@ -413,10 +414,10 @@ mod tests {
             now = sweeper.deadline().min(now + PAUSE);
         }
         assert!(driver.spent > 1 && !machine.sweep(0));
-        sweeper.on_flushed(false);
+        sweeper.on_flushed();
         sweeper.respond_to_flush_waiters(false, &machine, &mut driver);
         assert!(driver.effects.is_empty(), "the first flush may predate the sweep");
-        sweeper.on_flushed(false);
+        sweeper.on_flushed();
         sweeper.respond_to_flush_waiters(false, &machine, &mut driver);
         assert!(matches!(driver.effects[..], [HousekeepingEffect::Respond(RequestToken(1), _)]));
     }

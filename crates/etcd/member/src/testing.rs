@@ -6,7 +6,7 @@ use bytes::Bytes;
 use consensus::{Entry, EntryKind, Position, StateMachine};
 use keyspace::{
     Command, CompactRequest, FreezableValueStore, KeyChange, Keyspace, MemoryValues, PutRequest,
-    ReadValues, Revision, UnwrittenChanges, ValueStore,
+    ReadError, ReadValues, Revision, UnwrittenChanges, ValueStore,
 };
 use replica::{Codec, DecodedEntry, RequestId, RequestToken, Undecodable};
 
@@ -20,21 +20,24 @@ pub(crate) struct LaggingValues {
 }
 
 impl ReadValues for LaggingValues {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError> {
         self.values.get(at)
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
         self.values.scan(from)
-    }
-
-    fn is_intact(&self) -> bool {
-        !self.unreadable
     }
 }
 
 impl ValueStore for LaggingValues {
     const WRITES_BEHIND: bool = true;
+
+    fn is_intact(&self) -> bool {
+        !self.unreadable
+    }
 
     fn put(&mut self, at: Revision, change: KeyChange) {
         if let KeyChange::Put(kv) = &change {

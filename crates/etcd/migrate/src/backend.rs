@@ -169,9 +169,7 @@ impl<S: ReadAt> GoFile<S> {
         let (revision, change): (Revision, _) =
             key_row(&row.key, value).map_err(|source| self.row_error(source))?;
         let change = change.unwrap_or_else(|| revision_bump(revision, last_bump));
-        let mut encoded = Vec::new();
-        row::encode_change(&change, &mut encoded);
-        row::change_frame(revision, &encoded, out);
+        row::ChangeRef::of(revision, &change).encode_frame(out);
         Ok(())
     }
 

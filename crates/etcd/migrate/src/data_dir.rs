@@ -131,8 +131,8 @@ pub enum DataDirError {
     InterruptedExport(PathBuf),
     /// A snapshot was copied over the data file.
     #[error(
-        "{} was replaced with a snapshot or a Go etcd database, which does not match this member's \
-         WAL. Make a new data directory from that file with `etcdutl snapshot restore`",
+        "the data file was replaced with a snapshot or another database, {}, which does not match \
+         this member's WAL. Make a new data directory from that file with `etcdutl snapshot restore`",
         .0.display()
     )]
     ReplacedDataFile(PathBuf),
@@ -148,10 +148,19 @@ pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
     }
     let contents = Contents::of(data_dir)?;
     let db = Layout::current(data_dir).data_file();
-    if contents == Contents::Current && !is_data_file(&db) && GoFile::open(&db).is_ok() {
-        return Err(DataDirError::ReplacedDataFile(db));
+    match replacement(&db) {
+        Some(path) if contents == Contents::Current => Err(DataDirError::ReplacedDataFile(path)),
+        _ => Ok(contents),
     }
-    Ok(contents)
+}
+
+/// Finds a database that was copied over the data file. `cp` puts it inside the directory.
+fn replacement(db: &Path) -> Option<PathBuf> {
+    let Ok(entries) = fs::read_dir(db) else {
+        return (!is_data_file(db) && GoFile::open(db).is_ok()).then(|| db.to_owned());
+    };
+    let mut paths = entries.flatten().map(|entry| entry.path());
+    paths.find(|path| is_data_file(path) || GoFile::open(path).is_ok())
 }
 
 /// Deletes the output of unfinished conversions. The caller must hold the lock of the data

@@ -99,8 +99,9 @@ impl Database {
         }
         // Go etcd locks the database itself, and Quorate a file in the directory above it.
         let member_lock = path.with_file_name("../lock");
+        let root_file = etcd_storage::root_file(path);
         let lock_path =
-            if is_data_file(path) && member_lock.is_file() { &member_lock } else { path };
+            if is_data_file(path) && member_lock.is_file() { &member_lock } else { &root_file };
         let file = open(lock_path).map_err(io_error("open", lock_path))?;
         let inode =
             |metadata: io::Result<fs::Metadata>| metadata.map(|metadata| metadata.ino()).ok();

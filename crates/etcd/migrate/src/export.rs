@@ -6,7 +6,8 @@ use etcd_storage::DataFile;
 use etcd_storage::{DataError, DataFileExportReader};
 use etcd_wire::backend::{EncodedBucket, KEY_BUCKET, after_keys, before_keys};
 use etcd_wire::v2_store::Membership;
-use keyspace::{KeyChange, SnapshotHead, etcd_row};
+use keyspace::SnapshotHead;
+use keyspace::row::ChangeRef;
 use std::fs::OpenOptions;
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Seek, SeekFrom, Write};
@@ -54,7 +55,7 @@ pub fn cluster(head: &SnapshotHead) -> Membership {
 /// Creates a private, synced snapshot file, as `etcdctl snapshot save` does.
 pub fn write_snapshot_file(data: &DataFile, path: &Path) -> Result<(), ExportError> {
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    let mut file = write_database(&mut data.export_reader()?, Writer::new(file)?)?.finish()?;
+    let mut file = write_database(&data.export_reader()?, Writer::new(file)?)?.finish()?;
     let checksum = crate::backend::checksum(path, true).map_err(io::Error::other)?;
     file.seek(SeekFrom::End(0))?;
     file.write_all(&checksum)?;
@@ -63,23 +64,20 @@ pub fn write_snapshot_file(data: &DataFile, path: &Path) -> Result<(), ExportErr
 
 /// Writes all buckets row by row. The caller must finish the returned writer.
 pub fn write_database<W: Write>(
-    reader: &mut DataFileExportReader,
+    reader: &DataFileExportReader,
     mut writer: Writer<W>,
 ) -> Result<Writer<W>, ExportError> {
     for bucket in before_keys(reader.head()) {
         write_bucket(&mut writer, &bucket)?;
     }
     writer.bucket(KEY_BUCKET.as_bytes())?;
-    let mut row = Vec::new();
     let mut compaction =
         CompactionCheck { compacted: reader.head().compacted, ..CompactionCheck::default() };
-    while let Some((revision, change)) = reader.next_change()? {
-        compaction.record(revision.main, &change);
-        row.clear();
-        let length = etcd_row(revision, &change, &mut row);
-        let (key, value) = row.split_at(length);
-        writer.put(key, value)?;
-    }
+    reader.visit_rows(|row| {
+        compaction.record(row.change);
+        let (key, value) = row.bucket_row();
+        Ok::<(), ExportError>(writer.put(key, value)?)
+    })?;
     for bucket in after_keys(reader.head(), &reader.leases()?, compaction.must_resume()) {
         write_bucket(&mut writer, &bucket)?;
     }
@@ -103,15 +101,10 @@ struct CompactionCheck {
 }
 
 impl CompactionCheck {
-    fn record(&mut self, revision: i64, change: &KeyChange) {
+    fn record(&mut self, ChangeRef { at, is_deletion, key, .. }: ChangeRef<'_>) {
+        let revision = at.main;
         self.last_revision = revision;
-        let key = match change {
-            KeyChange::Put(kv) => &kv.key,
-            KeyChange::Delete { key } => {
-                self.has_old_tombstone |= revision < self.compacted;
-                key
-            }
-        };
+        self.has_old_tombstone |= is_deletion && revision < self.compacted;
         // The empty key represents a revision bump.
         if revision <= self.compacted && !key.is_empty() {
             let mut hasher = DefaultHasher::new();
@@ -133,8 +126,8 @@ impl CompactionCheck {
 mod tests {
     use super::*;
     use consensus::{HardState, NodeId, Position, StateMachine};
-    use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, open_keyspace};
-    use keyspace::{Command, CompactRequest, PutRequest};
+    use etcd_storage::{DataFileOptions, Machine, OpenOutcome, open_keyspace};
+    use keyspace::{Command, CompactRequest, KeyChange, PutRequest, Revision};
     use storage::{Disk, Identity, LogOptions};
 
     /// Whether an export marks a compaction as scheduled, and as finished.
@@ -145,7 +138,7 @@ mod tests {
         machine.flushed();
 
         let writer = Writer::new(io::Cursor::new(Vec::new())).unwrap();
-        let bytes = write_database(&mut file.export_reader().unwrap(), writer)
+        let bytes = write_database(&file.export_reader().unwrap(), writer)
             .unwrap()
             .finish()
             .unwrap()
@@ -160,17 +153,12 @@ mod tests {
         let opened = open_keyspace(
             Disk::real(dir.path()),
             LogOptions::default(),
-            DataFileCacheSizes::default(),
+            DataFileOptions::default(),
         );
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         let mut machine = blank
-            .create_keyspace(
-                identity,
-                HardState::default(),
-                Vec::new(),
-                DataFileCacheSizes::default(),
-            )
+            .create_keyspace(identity, HardState::default(), Vec::new(), DataFileOptions::default())
             .unwrap()
             .machine;
 
@@ -194,8 +182,8 @@ mod tests {
         for (revisions, expected) in [([4, 5], true), ([5, 6], false), ([3, 4], false)] {
             let mut compaction = CompactionCheck { compacted: 5, ..CompactionCheck::default() };
             for revision in revisions {
-                compaction
-                    .record(revision, &KeyChange::Delete { key: format!("key{revision}").into() });
+                let tombstone = KeyChange::Delete { key: format!("key{revision}").into() };
+                compaction.record(ChangeRef::of(Revision::new(revision, 0), &tombstone));
             }
             assert_eq!(compaction.must_resume(), expected, "{revisions:?}");
         }

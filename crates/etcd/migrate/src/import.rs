@@ -27,7 +27,7 @@ use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
 use etcd_storage::{
-    DIR_IDS_FILE, DataFileCacheSizes, MARKER, OpenOutcome, PendingRestore, open_keyspace,
+    DIR_IDS_FILE, DataFileOptions, MARKER, OpenOutcome, PendingRestore, open_keyspace,
 };
 use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
@@ -205,7 +205,7 @@ fn build_member(
     membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact, v2_keys)?;
 
     let disk = Layout::current(&Staging::import(data_dir).path).disk(Disk::real);
-    let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default())?;
+    let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileOptions::default())?;
     let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);
     let first = catch_up_base(&log, contents)?;
@@ -214,13 +214,8 @@ fn build_member(
     let hard_state = HardState { committed: first, ..log.hard_state };
     let mut failure = None;
     let mut chunks = db.chunks(&mut failure)?;
-    let result = blank.import_keyspace(
-        identity,
-        hard_state,
-        &mut chunks,
-        base,
-        DataFileCacheSizes::default(),
-    );
+    let result =
+        blank.import_keyspace(identity, hard_state, &mut chunks, base, DataFileOptions::default());
     drop(chunks);
     if let Some(error) = failure {
         return Err(error.into());

@@ -3,7 +3,7 @@
 use crate::salvage_hint;
 use etcd_storage::layout::{Contents, Layout, LayoutError, migrate};
 use etcd_storage::{
-    ConfiguredWalDir, DataFileCacheSizes, LOG_MARKER, MARKER, MemberDirs, OpenError, OpenOutcome,
+    ConfiguredWalDir, DataFileOptions, LOG_MARKER, MARKER, MemberDirs, OpenError, OpenOutcome,
     OpenedMemberDir, open_keyspace,
 };
 use runtime::clock::random_u64;
@@ -89,7 +89,7 @@ pub(crate) fn open(
     match open_keyspace(
         MemberDirs { data: data.clone(), log },
         LogOptions::default(),
-        DataFileCacheSizes::default(),
+        DataFileOptions::default(),
     ) {
         Ok(OpenOutcome::Member(store)) => Ok((*store, data)),
         Ok(_) => Err(no_member()),

@@ -300,7 +300,7 @@ fn skip_lost_revisions(store: &mut OpenedMemberDir) -> Result<Position, RecoverE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+    use etcd_storage::{DataFileOptions, OpenOutcome, open_keyspace};
     use etcd_wire::bootstrap::{MemberSpec, bootstrap};
     use etcd_wire::url::Url;
     use storage::LogOptions;
@@ -316,11 +316,10 @@ mod tests {
         let bootstrapped = bootstrap(&[spec(1), spec(2), spec(3)], "token");
         let identity = Identity::of(bootstrapped.cluster_id, bootstrapped.ids["m2"]);
         let before = bootstrapped.hard_state;
-        let opened =
-            open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
+        let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileOptions::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let mut store = blank
-            .create_keyspace(identity, before, bootstrapped.entries, DataFileCacheSizes::default())
+            .create_keyspace(identity, before, bootstrapped.entries, DataFileOptions::default())
             .unwrap();
         assert_eq!(summarize(&store).unwrap().others.len(), 2);
         remove_other_members(&summarize(&store).unwrap(), &mut store, &disk, dir.path()).unwrap();

@@ -1,7 +1,7 @@
 //! Changes the keyspace of a member that is not running.
 
 use consensus::{Position, StateMachine};
-use etcd_storage::{DataError, Machine};
+use etcd_storage::{CleaningGoal, DataError, Machine, flush_and_clean};
 use etcd_wire::codec;
 use keyspace::{ValueStore, revision_after_restore};
 use runtime::clock::wall;
@@ -68,19 +68,5 @@ pub(crate) fn flush_if_needed(machine: &mut Machine) -> Result<(), DataError> {
 }
 
 pub(crate) fn flush(machine: &mut Machine) -> Result<(), DataError> {
-    loop {
-        // A command that could not read a value may have had the wrong effect.
-        if let Some(error) = machine.values_mut().take_error() {
-            return Err(error);
-        }
-        let flush = machine.flush();
-        machine.values().file().write(&flush)?;
-        machine.flushed();
-        if let Some(error) = machine.values_mut().take_error() {
-            return Err(error);
-        }
-        if !machine.values().has_deferred_removals() {
-            return Ok(());
-        }
-    }
+    flush_and_clean(machine, CleaningGoal::Sparse).map(drop)
 }

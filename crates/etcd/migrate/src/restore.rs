@@ -2,10 +2,10 @@
 //! directories of another cluster's stopped members.
 //!
 //! ```text
-//!   copies ── duplicate, open ──▶ pick the most recent log ── apply unapplied entries ──▶ state machine
-//!   snapshot ── row by row (`GoFile`) ──────────────────────────────────────────────────▶ state machine
-//!                                                                                           │ new members, new IDs
-//!   data-dir ◀── rename ── data-dir/.restoring/new ◀── snapshot, followed by an empty log ──┘
+//!   copies ── duplicate, open ──▶ pick the most recent log ── apply unapplied entries ──┐
+//!   snapshot ── row by row (`GoFile`) ──────────────────────────────────────────────────┤
+//!                                                                                       ▼
+//!   data-dir ◀── rename ── data-dir/.restoring/new ◀── new members, new IDs ── data file, empty log
 //! ```
 //!
 //! Given copies from a majority, the most recent log contains every acknowledged write, by the same
@@ -36,9 +36,9 @@ use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{
-    DataFileCacheSizes, DirIdsFile, Machine, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir,
-    PendingRestore, ReceiveError, duplicate, duplicate_data_file, duplicate_without_log,
-    is_data_file, is_wal_dir, open_keyspace,
+    CleaningGoal, DataError, DataFileOptions, DirIdsFile, Machine, MemberDirs, OpenError,
+    OpenOutcome, OpenedMemberDir, PendingRestore, ReceiveError, duplicate, duplicate_data_file,
+    duplicate_without_log, flush_and_clean, is_data_file, is_wal_dir, open_keyspace,
 };
 use etcd_wire::bootstrap::{Bootstrap, FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::url::Url;
@@ -94,45 +94,43 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
         &options.member.initial_advertise_peer_urls,
     )?;
     let scratch = RestoreStagingDir::create_in(&options.member.data_dir)?;
-    let RecoveredState { mut machine, origin, from } = match &options.copies[..] {
-        [file] if file.is_file() => {
-            RecoveredState::from_snapshot(file, options.skip_hash_check, &scratch)?
+    let RecoveredState { source, origin, from } = match &options.copies[..] {
+        [file] if is_data_file(file) => {
+            RecoveredState::from_data_file(file, options.skip_hash_check, &scratch)?
         }
+        [file] if file.is_file() => RecoveredState::from_snapshot(file, options.skip_hash_check)?,
         copies => RecoveredState::from_copies(copies, options.without_logs, &scratch)?,
     };
-    if let Some(amount) = options.bump_revision {
-        machine.bump_revision(amount).map_err(|_| RestoreError::RevisionOverflow(amount))?;
-    }
-    while machine.sweep(SWEEP_BATCH) {
-        flush_if_needed(&mut machine)?;
-    }
 
     let bootstrap = bootstrap(
         &options.member.initial_cluster,
         &token(&options.member, &origin, options.bump_revision),
     );
-    let member_id = bootstrap.ids[&options.member.name];
+    let identity = Identity::of(bootstrap.cluster_id, bootstrap.ids[&options.member.name]);
     let base = Position::new(FIRST_TERM, bootstrap.entries.len() as u64);
+    let mut restored = source.write(&scratch.output_dir(), identity, bootstrap.hard_state, base)?;
+
+    if let Some(amount) = options.bump_revision {
+        restored.bump_revision(amount).map_err(|_| RestoreError::RevisionOverflow(amount))?;
+    }
     // Keep the version, so that the etcd that wrote the data can still take over the new cluster.
-    let version = storage_version(machine.status().cluster_version.as_deref()).min(MAX_CLUSTER);
-    machine.rebootstrap(
+    let version = storage_version(restored.status().cluster_version.as_deref()).min(MAX_CLUSTER);
+    sweep(&mut restored)?;
+    restored.rebootstrap(
         base,
         members(&options.member.initial_cluster, &bootstrap),
         version.to_string(),
     );
-    flush(&mut machine)?;
+    flush_and_clean(&mut restored, CleaningGoal::Complete)?;
 
-    let identity = Identity::of(bootstrap.cluster_id, member_id);
-    let mut stream = machine.values().file().stream()?;
-    let restored =
-        create_from_chunks(&scratch.output_dir(), identity, bootstrap.hard_state, || {
-            stream.next_chunk(BATCH_BYTES)
-        })??;
     let status = restored.status();
     let hash = match restored.read(keyspace::Query::HashKv { revision: 0 }) {
         Ok(keyspace::KeyspaceResponse::HashKv(hash)) => hash.hash,
         other => panic!("expected a HashKv response, got {other:?}"),
     };
+    if let Some(error) = restored.values().error() {
+        return Err(error.into());
+    }
     drop(restored);
     if options.bump_revision.is_none() {
         let disk = Layout::current(&scratch.output_dir()).disk(Disk::real);
@@ -144,7 +142,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
 
 /// The state recovered from the old cluster.
 struct RecoveredState {
-    machine: Machine,
+    source: Source,
     /// Identifies the source data. Hashed into the new cluster's IDs.
     origin: String,
     from: RestoredFrom,
@@ -173,44 +171,18 @@ impl RecoveredState {
         let InputDirSummary { identity, last, .. } = summaries[selected];
         let origin = format!("cluster {:x} after entry {last}", identity.cluster());
         Ok(RecoveredState {
-            machine,
+            source: Source::Machine(Box::new(machine)),
             origin,
             from: RestoredFrom::Copies { summaries, selected, voters },
         })
     }
 
-    fn from_snapshot(
-        path: &Path,
-        skip_hash_check: bool,
-        scratch: &RestoreStagingDir,
-    ) -> Result<RecoveredState, RestoreError> {
-        if is_data_file(path) {
-            return RecoveredState::from_data_file(path, skip_hash_check, scratch);
-        }
-        let file = GoFile::open(path)?;
+    fn from_snapshot(path: &Path, skip_hash_check: bool) -> Result<RecoveredState, RestoreError> {
+        let source = Source::Snapshot(path.to_owned(), Box::new(GoFile::open(path)?));
         let sha256 = checksum(path, skip_hash_check)?;
-        let mut failure = None;
-        let mut chunks = file.chunks(&mut failure)?;
-        // The identity is arbitrary, because this temporary store is deleted after the restore.
-        let identity = Identity::of(0, NodeId(1));
-        let result =
-            create_from_chunks(&scratch.path("0"), identity, HardState::default(), || {
-                Ok::<_, GoFileError>(chunks.next())
-            })?;
-        drop(chunks);
-        let machine = match (failure, result) {
-            (Some(error), _) => return Err(error.into()),
-            (None, Err(ReceiveError::Restore(error))) => {
-                return Err(RestoreError::InconsistentSnapshot {
-                    path: path.to_owned(),
-                    expected: error.expected,
-                });
-            }
-            (None, result) => result?,
-        };
         let hex: String = sha256.iter().map(|byte| format!("{byte:02x}")).collect();
         let from = RestoredFrom::Snapshot { path: path.to_owned() };
-        Ok(RecoveredState { machine, origin: format!("a snapshot with the checksum {hex}"), from })
+        Ok(RecoveredState { source, origin: format!("a snapshot with the checksum {hex}"), from })
     }
 
     /// Loads a copy of a Quorate member's `member/snap/db`. As with Go etcd, this requires
@@ -220,12 +192,15 @@ impl RecoveredState {
         skip_hash_check: bool,
         scratch: &RestoreStagingDir,
     ) -> Result<RecoveredState, RestoreError> {
-        let sha256 = checksum(path, skip_hash_check)?;
+        if !skip_hash_check {
+            return Err(GoFileError::MissingChecksum(path.to_owned()).into());
+        }
+        let sha256 = checksum(&etcd_storage::root_file(path), true)?;
         let loaded = duplicate_data_file(path, &scratch.path("0"))
             .map_err(|error| RestoreError::DataFile(path.to_owned(), Box::new(error)))?;
         let machine = loaded.ok_or_else(|| RestoreError::NoMember(path.to_owned()))?;
         Ok(RecoveredState {
-            machine,
+            source: Source::Machine(Box::new(machine)),
             origin: format!("a data file with the checksum {sha256:02x?}"),
             from: RestoredFrom::DataFile,
         })
@@ -233,7 +208,7 @@ impl RecoveredState {
 }
 
 fn open(dirs: impl Into<MemberDirs>) -> Result<OpenOutcome, OpenError> {
-    open_keyspace(dirs, LogOptions::default(), DataFileCacheSizes::default())
+    open_keyspace(dirs, LogOptions::default(), DataFileOptions::default())
 }
 
 /// Opens all copies. Returns their summaries, and the index and open store of the one with the most
@@ -320,30 +295,61 @@ fn members(cluster: &[MemberSpec], bootstrap: &Bootstrap) -> Vec<Member> {
         .collect()
 }
 
-/// Creates a data directory from snapshot chunks. The outer error is from producing the chunks, the
-/// inner one from restoring them.
-fn create_from_chunks<E: Into<RestoreError>>(
-    dir: &Path,
-    identity: Identity,
-    hard_state: HardState,
-    mut next: impl FnMut() -> Result<Option<Bytes>, E>,
-) -> Result<Result<Machine, ReceiveError>, RestoreError> {
-    let OpenOutcome::Blank(blank) =
-        open(Layout::current(dir).disk(Disk::real)).map_err(RestoreError::Copy)?
-    else {
-        panic!("a new directory must be blank")
-    };
-    let mut failure = None;
-    let mut chunks = std::iter::from_fn(|| {
-        next().unwrap_or_else(|error| {
-            failure = Some(error);
-            None
-        })
-    });
-    let result =
-        blank.restore_keyspace(identity, hard_state, &mut chunks, DataFileCacheSizes::default());
-    match failure {
-        Some(error) => Err(error.into()),
-        None => Ok(result),
+/// Frees the compacted revisions.
+fn sweep(machine: &mut Machine) -> Result<(), DataError> {
+    while machine.sweep(SWEEP_BATCH) {
+        flush_if_needed(machine)?;
+    }
+    Ok(())
+}
+
+/// The data of the old cluster.
+enum Source {
+    Snapshot(PathBuf, Box<GoFile>),
+    Machine(Box<Machine>),
+}
+
+impl Source {
+    /// Copies the data into a new member's directory, whose log starts after `base`. The caller must
+    /// move the state machine to that position.
+    fn write(
+        self,
+        dir: &Path,
+        identity: Identity,
+        hard_state: HardState,
+        base: Position,
+    ) -> Result<Machine, RestoreError> {
+        let opened = open(Layout::current(dir).disk(Disk::real)).map_err(RestoreError::Copy)?;
+        let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
+        let create = |chunks: &mut dyn Iterator<Item = Bytes>| {
+            let options = DataFileOptions::default();
+            let (machine, log) =
+                blank.import_keyspace(identity, hard_state, chunks, base, options)?;
+            log.close()?;
+            Ok::<Machine, ReceiveError>(machine)
+        };
+
+        // A failed read ends the chunks early, so it is the cause of any other error.
+        match self {
+            Source::Snapshot(path, file) => {
+                let mut failure = None;
+                let created = create(&mut file.chunks(&mut failure)?);
+                match (failure, created) {
+                    (Some(error), _) => Err(error.into()),
+                    (None, Err(ReceiveError::Restore(error))) => {
+                        Err(RestoreError::InconsistentSnapshot { path, expected: error.expected })
+                    }
+                    (None, created) => Ok(created?),
+                }
+            }
+            Source::Machine(mut old) => {
+                sweep(&mut old)?;
+                flush(&mut old)?;
+                let mut stream = old.values().file().stream()?;
+                let created =
+                    create(&mut std::iter::from_fn(|| stream.next_chunk(BATCH_BYTES).ok()?));
+                old.values().error().map_or_else(|| Ok(created?), |error| Err(error.into()))
+            }
+        }
     }
 }

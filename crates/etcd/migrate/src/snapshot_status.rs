@@ -3,6 +3,7 @@
 use crate::backend::{GoFileError, checksum};
 use crate::bolt::{BoltFile, Value};
 use etcd_wire::backend::{KEY_BUCKET, key_row};
+use keyspace::KeyChange;
 use std::fs::File;
 use std::path::Path;
 
@@ -21,6 +22,14 @@ pub struct SnapshotStatus {
 
 /// Computes the statistics. This reads the whole file, so it also detects corruption.
 pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
+    visit_snapshot(path, |_| {})
+}
+
+/// Like [`snapshot_status`], and passes each change to `visit`. `None` is a revision bump.
+pub(crate) fn visit_snapshot(
+    path: &Path,
+    mut visit: impl FnMut(Option<KeyChange>),
+) -> Result<SnapshotStatus, GoFileError> {
     if etcd_storage::is_data_file(path) {
         return Err(GoFileError::DataFile(path.to_owned()));
     }
@@ -50,7 +59,9 @@ pub fn snapshot_status(path: &Path) -> Result<SnapshotStatus, GoFileError> {
             status.rows += 1;
             if bucket_row.key == KEY_BUCKET {
                 let row_error = |source| GoFileError::Row { path: path.to_owned(), source };
-                status.revision = key_row(&row.key, value).map_err(row_error)?.0.main;
+                let (at, change) = key_row(&row.key, value).map_err(row_error)?;
+                status.revision = at.main;
+                visit(change);
             }
         }
     }

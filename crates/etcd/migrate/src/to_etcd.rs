@@ -122,12 +122,11 @@ fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), Conversio
     let wal = dir.join("wal");
     [&snap, &wal].into_iter().try_for_each(|dir| create_dir(dir))?;
 
-    let mut reader = store.machine.values().file().export_reader().map_err(ExportError::from)?;
+    let reader = store.machine.values().file().export_reader().map_err(ExportError::from)?;
     let cluster = cluster(reader.head());
     let applied = cluster.position;
     let db = snap.join("db");
-    let writer =
-        write_database(&mut reader, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
+    let writer = write_database(&reader, Writer::new(new_file(&db)?).map_err(ExportError::from)?)?;
     let file = writer.finish().map_err(ExportError::from)?;
     file.sync_all().map_err(io_error("sync", &db))?;
     if applied != Position::ZERO {
@@ -195,7 +194,7 @@ mod tests {
     use super::*;
     use crate::data_dir::{DataDirError, inspect_data_dir};
     use consensus::NodeId;
-    use etcd_storage::{DataFileCacheSizes, MARKER, OpenOutcome, open_keyspace};
+    use etcd_storage::{DataFileOptions, MARKER, OpenOutcome, open_keyspace};
     use std::fs;
     use storage::LogOptions;
 
@@ -204,7 +203,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path();
         let open =
-            || open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+            || open_keyspace(Disk::real(dir), LogOptions::default(), DataFileOptions::default());
         let Ok(OpenOutcome::Blank(blank)) = open() else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         drop(
@@ -213,7 +212,7 @@ mod tests {
                     identity,
                     HardState::default(),
                     Vec::new(),
-                    DataFileCacheSizes::default(),
+                    DataFileOptions::default(),
                 )
                 .unwrap(),
         );

@@ -6,7 +6,7 @@ pub use discovery::{Discovery, DiscoveryCredentials, DiscoveryService};
 
 use crate::auth::TokenKind;
 use archive::BackupSettings;
-use etcd_storage::DataFileCacheSizes;
+use etcd_storage::DataFileOptions;
 use etcd_wire::bootstrap::MemberSpec;
 use etcd_wire::url::{Address, Url};
 use etcd_wire::version::Version;
@@ -325,12 +325,9 @@ impl Config {
         Duration::from_secs(4) + self.dial_timeout() + self.request_timeout()
     }
 
-    pub(crate) fn cache_sizes(&self) -> DataFileCacheSizes {
-        let sizes = DataFileCacheSizes::default();
-        DataFileCacheSizes {
-            memory_bytes: self.memory_limit.share(16, sizes.memory_bytes),
-            ..sizes
-        }
+    pub(crate) fn data_file_options(&self) -> DataFileOptions {
+        let sizes = DataFileOptions::default();
+        DataFileOptions { memory_bytes: self.memory_limit.share(16, sizes.memory_bytes), ..sizes }
     }
 }
 

@@ -13,11 +13,11 @@
 //! not cached are read inline.
 
 mod bolt_snapshot;
+mod cleaning;
 pub(crate) mod data;
 mod go_snapshot;
 pub(crate) mod log;
 pub(crate) mod reads;
-mod release;
 pub(crate) mod scrub;
 pub(crate) mod snapshot;
 mod transfer;
@@ -32,7 +32,7 @@ use crate::error::FatalError;
 use consensus::{Entry, FetchRecipient, Snapshot, Ticket};
 use etcd_member::{DataFileId, HashJob};
 use etcd_storage::Machine;
-use keyspace::{HashKv, Page};
+use keyspace::{HashKv, Page, ReadError};
 use storage::DurablePosition;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -52,8 +52,10 @@ pub(crate) enum DiskThreadsEvent {
 pub(crate) enum DataEvent {
     /// A flush is durable.
     Flushed(DataFileId, DurablePosition),
+    /// The cleaner has replaced segments, whose space the state machine still holds.
+    Cleaned,
     /// A page of the history was read.
-    Page(DataFileId, Page),
+    Page(DataFileId, Result<Page, ReadError>),
     /// A KV hash was computed.
     Hashed(DataFileId, Box<HashJob>, HashKv),
     /// A received snapshot was installed. `machine` is the restored state machine.

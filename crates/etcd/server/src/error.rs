@@ -57,6 +57,20 @@ pub enum StartError {
     /// The contents of the data directory are unusable.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
+    /// The data file of an earlier release cannot be copied into the current format.
+    #[error(
+        "cannot migrate {file} to this release's format: the copy needs up to {needed}, but the disk \
+         has {free} free. Nothing was changed. Free space or enlarge the disk, or compact the history \
+         with the previous release"
+    )]
+    MigrationSpace {
+        /// The data file.
+        file: String,
+        /// The size of the copy.
+        needed: String,
+        /// The free space.
+        free: String,
+    },
     /// The data directory cannot be opened.
     #[error(transparent)]
     Open(#[from] OpenError),
@@ -156,6 +170,7 @@ impl StartError {
                 error.is_permanent()
             }
             StartError::Joining(_)
+            | StartError::MigrationSpace { .. }
             | StartError::Recover(_)
             | StartError::Corrupt { .. }
             | StartError::Thread(_) => false,

@@ -4,7 +4,7 @@ use crate::support::Cluster;
 use consensus::{Append, Persist, StateMachine, Ticket};
 use etcd_server::{FatalError, Server};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+use etcd_storage::{DataFileOptions, OpenOutcome, open_keyspace};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
@@ -15,8 +15,8 @@ use tokio::time::timeout;
 const TIMEOUT: Duration = Duration::from_secs(120);
 const MARK: &str = "a value to corrupt";
 
-fn data_file(cluster: &Cluster, index: usize) -> PathBuf {
-    Layout::current(&cluster.configs[index].data_dir).data_file()
+fn manifest(cluster: &Cluster, index: usize) -> PathBuf {
+    Layout::current(&cluster.configs[index].data_dir).data_file().join("manifest")
 }
 
 /// Returns a stopped cluster whose WALs no longer contain the put of `key`.
@@ -35,7 +35,7 @@ async fn compact(mut cluster: Cluster) -> Cluster {
         cluster.stop(index).await;
         let disk = Layout::current(&cluster.configs[index].data_dir).disk(Disk::real);
         let Ok(OpenOutcome::Member(store)) =
-            open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
+            open_keyspace(disk, LogOptions::default(), DataFileOptions::default())
         else {
             panic!("expected a member")
         };
@@ -79,8 +79,8 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
     cluster.client(1).put("late", "only in two WALs").await.unwrap();
     cluster.kill(1).await;
     cluster.kill(2).await;
-    fs::write(data_file(&cluster, 1), "garbage").unwrap();
-    fs::remove_file(data_file(&cluster, 2)).unwrap();
+    fs::write(manifest(&cluster, 1), "garbage").unwrap();
+    fs::remove_dir_all(manifest(&cluster, 2).parent().unwrap()).unwrap();
     // As in a directory of an earlier release.
     fs::remove_file(cluster.configs[2].data_dir.join("member/membership")).unwrap();
     cluster.run(1).await;
@@ -99,7 +99,7 @@ async fn member_with_the_shortest_log_repairs_the_other_two() {
         "{verdict:?}"
     );
     assert_eq!(verdict.members.len(), 3);
-    assert_eq!(fs::read(data_file(&cluster, 1)).unwrap(), b"garbage");
+    assert_eq!(fs::read(manifest(&cluster, 1)).unwrap(), b"garbage");
 
     cluster.run(0).await;
     assert_repaired(&mut cluster, &[1, 2]).await;
@@ -126,17 +126,14 @@ async fn discarded_data_file_is_replaced_by_a_snapshot_even_if_the_wal_is_comple
 #[tokio::test]
 async fn sender_that_finds_corruption_is_repaired_too() {
     let cluster = Cluster::start(3, |_| {}).await;
-    // The damage comes after startup and exceeds the cache, so that only sending a snapshot finds
-    // it.
-    let value = "v".repeat(500_000);
-    for _ in 0..DataFileCacheSizes::default().cache_bytes / value.len() + 3 {
-        cluster.client(0).put("large", value.as_str()).await.unwrap();
-    }
+    // The damage comes after startup, so only sending a snapshot finds it.
+    cluster.client(0).put("large", "v".repeat(500_000).as_str()).await.unwrap();
     let mut cluster = compact(cluster).await;
-    fs::remove_file(data_file(&cluster, 0)).unwrap();
+    fs::remove_file(manifest(&cluster, 0)).unwrap();
     cluster.run(1).await;
-    let bytes = fs::read(data_file(&cluster, 1)).unwrap();
-    let file = fs::File::options().write(true).open(data_file(&cluster, 1)).unwrap();
+    let segment = manifest(&cluster, 1).with_file_name("1-1.segment");
+    let bytes = fs::read(&segment).unwrap();
+    let file = fs::File::options().write(true).open(segment).unwrap();
     for offset in
         (0..bytes.len()).step_by(1 << 16).filter(|&offset| bytes[offset..].starts_with(b"vvvvvvvv"))
     {
@@ -155,13 +152,13 @@ async fn only_member_replays_a_complete_wal_or_names_salvage() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     cluster.client(0).put("key", MARK).await.unwrap();
     cluster.stop(0).await;
-    fs::write(data_file(&cluster, 0), "garbage").unwrap();
+    fs::write(manifest(&cluster, 0), "garbage").unwrap();
     cluster.run(0).await;
     assert_eq!(cluster.client(0).value("key").await, MARK);
 
     let cluster = compacted_cluster(1).await;
-    fs::write(data_file(&cluster, 0), "garbage").unwrap();
+    fs::write(manifest(&cluster, 0), "garbage").unwrap();
     let error = Server::start(cluster.configs[0].clone()).await.unwrap_err();
     assert!(error.is_permanent() && error.to_string().contains("quorate salvage"), "{error}");
-    assert_eq!(fs::read(data_file(&cluster, 0)).unwrap(), b"garbage");
+    assert_eq!(fs::read(manifest(&cluster, 0)).unwrap(), b"garbage");
 }

@@ -3,13 +3,11 @@
 use crate::support::Cluster;
 use etcd_wire::pb::etcdserverpb::CompactionRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
-async fn large_compaction_punches_holes_automatically() {
-    space_is_released(64, async |_| {}).await;
+async fn compaction_returns_space_automatically() {
+    space_is_released(30, async |_| {}).await;
 }
 
 #[tokio::test]
@@ -31,7 +29,10 @@ async fn space_is_released(
     let file = cluster.configs[0].data_dir.join("member/snap/db");
     let wait_until = async |condition: &dyn Fn(u64) -> bool| {
         let start = Instant::now();
-        let megabytes = || (file.metadata().unwrap().blocks() * 512) >> 20;
+        let megabytes = || {
+            let sizes = file.read_dir().unwrap().filter_map(|entry| entry.ok()?.metadata().ok());
+            sizes.map(|metadata| metadata.len()).sum::<u64>() >> 20
+        };
         while !condition(megabytes()) {
             assert!(
                 start.elapsed() < Duration::from_secs(60),
@@ -41,14 +42,9 @@ async fn space_is_released(
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    // Random hex, which a compressing file system can shrink by at most half.
-    let noise: String = (0..62_500_u32)
-        .map(|number| {
-            format!("{:016x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(number))
-        })
-        .collect();
+    let value = "v".repeat(1_000_000);
     for _ in 0..written_megabytes {
-        client.put("key", &noise).await.unwrap();
+        client.put("key", &value).await.unwrap();
     }
     let revision = client.put("key", "last").await.unwrap().header.unwrap().revision;
     wait_until(&|megabytes| megabytes >= written_megabytes * 2 / 5).await;

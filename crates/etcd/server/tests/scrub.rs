@@ -65,7 +65,7 @@ async fn damaged_leader_starts_a_transfer_before_it_stops() {
 async fn sole_member_keeps_a_deleted_data_file_open_and_saves_it() {
     let mut cluster = start(1).await;
     cluster.client(0).put("key", "value").await.unwrap();
-    fs::remove_file(cluster.configs[0].data_dir.join("member/snap/db")).unwrap();
+    fs::remove_dir_all(cluster.configs[0].data_dir.join("member/snap/db")).unwrap();
     wait_for_text(&cluster, "/quorate/status", "the snapshot saved in").await;
     assert_eq!(cluster.client(0).value("key").await, "value");
 

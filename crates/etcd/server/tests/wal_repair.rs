@@ -9,6 +9,7 @@ use storage::Disk;
 use storage::repair::{self, State};
 
 const SEGMENT: &str = "wal/0000000000000001.log";
+const MANIFEST: &str = "snap/db/manifest";
 const VALUE: &str = "an acknowledged value";
 
 fn path(cluster: &Cluster, index: usize, name: &str) -> PathBuf {
@@ -37,19 +38,19 @@ async fn start(cluster: &mut Cluster, members: &[usize]) {
 
 /// Writes a value, kills `victims`, and zeroes their WALs. Their data files lack the value.
 async fn lose_uncovered_entries(cluster: &mut Cluster, victims: &[usize]) {
-    let mut data_files = Vec::new();
+    let mut manifests = Vec::new();
     for &index in victims {
         cluster.stop(index).await;
-        data_files.push(fs::read(path(cluster, index, "snap/db")).unwrap());
+        manifests.push(fs::read(path(cluster, index, MANIFEST)).unwrap());
         start(cluster, &[index]).await;
     }
     cluster.client(0).put("key", VALUE).await.unwrap();
     for index in 0..cluster.configs.len() {
         assert_eq!(cluster.client(index).value("key").await, VALUE);
     }
-    for (&index, data_file) in victims.iter().zip(data_files) {
+    for (&index, manifest) in victims.iter().zip(manifests) {
         cluster.kill(index).await;
-        fs::write(path(cluster, index, "snap/db"), data_file).unwrap();
+        fs::write(path(cluster, index, MANIFEST), manifest).unwrap();
         zero(&path(cluster, index, SEGMENT));
     }
 }
@@ -71,7 +72,7 @@ async fn one_intact_member_repairs_the_other_two() {
     }
     lose_uncovered_entries(&mut cluster, &[1, 2]).await;
     cluster.kill(0).await;
-    zero(&path(&cluster, 2, "snap/db"));
+    zero(&path(&cluster, 2, MANIFEST));
 
     Server::start(cluster.configs[1].clone()).await.unwrap().kill().await;
     assert_eq!(repairs(&cluster, 1), [State::Repairing]);

@@ -1,7 +1,7 @@
 //! Copies a stopped member's data directory for offline reading. Opening a directory modifies it,
 //! so tools open the copy instead.
 
-use crate::data::{self, DataFileCacheSizes, DataFileDir, Machine};
+use crate::data::{self, DataFileDir, DataFileOptions, Machine};
 use crate::dir_ids;
 use crate::directory::reject_foreign;
 use crate::error::OpenError;
@@ -13,13 +13,14 @@ use consensus::{HardState, Position, StateMachine};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use storage::repair::is_set_aside;
 use storage::{
     Disk, DiskOperation, FileLock, Log, LogOptions, copy_unsynced, disk_error, list_dir,
     remove_segments,
 };
 
 /// The subdirectories that contain a member's state. The journal is not part of the state.
-const STATE_DIRS: [&str; 2] = ["log", data::DIR];
+const STATE_DIRS: [&str; 3] = ["log", data::DIR, data::FILE];
 /// The subdirectory that receives the copy of a separate WAL directory.
 const WAL_COPY_DIR: &str = "apart";
 
@@ -76,7 +77,7 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<MemberDirs, OpenE
     if let Some(MarkerFile { identity, log: Some(recorded), .. }) = MarkerFile::read(&copy)?
         && recorded.stage != WalMoveStage::Moving
     {
-        let machine = DataFileDir::open(&copy, identity, DataFileCacheSizes::default())?.load()?;
+        let machine = DataFileDir::open(&copy, identity, DataFileOptions::default())?.load()?;
         let applied = machine.as_ref().map_or(Position::ZERO, StateMachine::applied);
         // An interrupted WAL move may have left segments behind.
         remove_segments(&copy)?;
@@ -96,9 +97,19 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<MemberDirs, OpenE
 pub fn duplicate_data_file(file: &Path, to: &Path) -> Result<Option<Machine>, OpenError> {
     let Some(identity) = data::recorded_identity(file) else { return Ok(None) };
     let copy = Disk::real(to);
-    let directory = DataFileDir::open(&copy, identity, DataFileCacheSizes::default())?;
-    copy_file_as(file, &copy, data::FILE)?;
-    Ok(directory.load()?)
+    let source = Disk::read_only(file);
+    let names = list_dir(&source, "")?;
+    let dir = if names.is_some() { data::FILE } else { data::DIR };
+    copy.create_dir(dir).map_err(disk_error(&copy, DiskOperation::Create, dir))?;
+    match names {
+        None => copy_file_as(file, &copy, data::FILE)?,
+        Some(names) => {
+            for name in names.iter().filter(|name| !is_set_aside(name)) {
+                copy_file_as(&file.join(name), &copy, &format!("{dir}/{name}"))?;
+            }
+        }
+    }
+    Ok(DataFileDir::open(&copy, identity, DataFileOptions::default())?.load()?)
 }
 
 /// Copies the data directory, without a separate WAL directory. No member can open the source while
@@ -116,8 +127,10 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
     for dir in STATE_DIRS {
         let Some(names) = list_dir(&source, dir)? else { continue };
         copy.create_dir(dir).map_err(disk_error(&copy, DiskOperation::Create, dir))?;
-        for name in names {
-            copy_file(from, &copy, &format!("{dir}/{name}"))?;
+        for path in names.iter().map(|name| format!("{dir}/{name}")) {
+            if !from.path(&path).is_dir() {
+                copy_file(from, &copy, &path)?;
+            }
         }
     }
     Ok((copy, lock))

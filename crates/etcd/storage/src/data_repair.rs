@@ -7,8 +7,7 @@
 //! ```
 //!
 //! A witness leaves the corrupt file in place, because it is needed for a salvage if no peer is
-//! intact. It does not compact its WAL either, so the directory stays valid for earlier releases:
-//! they stop at the corrupt page, or at the gap if the file is missing.
+//! intact. It does not compact its WAL either.
 
 use crate::data::{self, DataFileDir, Machine, SealedData};
 use crate::dir_ids::DirIdsFile;
@@ -21,7 +20,7 @@ use storage::{
     Disk, DiskError, DiskOperation, DurablePosition, Log, disk_error, list_dir, replace_file,
 };
 
-/// An empty file that exists while a snapshot is awaited. Startup reads few pages, so it might not
+/// An empty file that exists while a snapshot is awaited. Startup reads no values, so it might not
 /// find the damage again.
 const AWAITING: &str = "awaiting-snapshot";
 const AWAITING_TEMP: &str = "awaiting-snapshot.tmp";
@@ -83,7 +82,7 @@ pub fn compact_wal(log: &mut Log, upto: u64, covered: &DurablePosition) -> Resul
 /// toward the limit on repairs.
 pub fn discard_data_file(disk: &Disk) -> Result<(), DiskError> {
     replace_file(disk, AWAITING_TEMP, DISCARDED, &[])?;
-    disk.remove(data::FILE).map_err(disk_error(disk, DiskOperation::Remove, data::FILE))
+    data::remove_active(disk)
 }
 
 /// Fails if the data file is known to be corrupt, even though it can be opened.
@@ -133,6 +132,7 @@ pub(crate) fn recover(
         }
         (Ok(machine), Some(damage)) => (Some(machine), damage),
         (Err(_), _) if is_discarded => {
+            data::remove_active(disk)?;
             (None, damage(disk, "was discarded to make room for a snapshot"))
         }
         (Err(damage), _) => (None, damage),
@@ -231,7 +231,7 @@ fn preserve_commit(log: &mut Log, applied: Position) -> Result<(), DiskError> {
 
 /// After a crash from here on, the missing data file resumes the repair.
 fn set_aside(disk: &Disk) -> Result<(), DiskError> {
-    repair::set_aside(disk, data::FILE)?;
+    data::set_aside(disk)?;
     remove_marker(disk, AWAITING)
 }
 

@@ -50,7 +50,7 @@ pub(crate) fn lock_dirs(dirs: MemberDirs, options: LogOptions) -> Result<LockedD
         Some(MarkerFile { initialized: false, .. }) => {
             // A crash interrupted creation. The member was never announced, so its files can be
             // discarded.
-            for dir in ["log", data::DIR] {
+            for dir in ["log", data::FILE, data::DIR] {
                 remove_files(&disk, dir)?;
             }
             Ok(LockedDir::Blank(BlankDir { disk, lock, options, wal_location }))
@@ -94,7 +94,9 @@ fn remove_files(disk: &Disk, dir: &str) -> Result<(), DiskError> {
     };
     for name in names {
         let path = format!("{dir}/{name}");
-        disk.remove(&path).map_err(disk_error(disk, DiskOperation::Remove, &path))?;
+        if list_dir(disk, &path)?.is_none() {
+            disk.remove(&path).map_err(disk_error(disk, DiskOperation::Remove, &path))?;
+        }
     }
     disk.sync_dir(dir).map_err(disk_error(disk, DiskOperation::Sync, dir))
 }

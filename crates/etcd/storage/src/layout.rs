@@ -1,15 +1,18 @@
 //! The layout of an etcd member's data directory.
 //!
 //! Runbooks back up, move and delete `<data-dir>/member`, and installers test for its `wal` and
-//! `snap`. So format 3 keeps everything there, under etcd's names. Formats 1 and 2 have the same
+//! `snap`. So formats 3 and 4 keep everything there, under etcd's names. Formats 1 and 2 have the same
 //! files directly in the data directory, under the names that this crate uses.
 //!
 //! ```text
-//!   formats 1 and 2                   format 3
+//!   formats 1 and 2                   formats 3 and 4
 //!   quorate, births, lock, journal    member/quorate, …
 //!   log/                              member/wal/
 //!   data/keyspace.data                member/snap/db     Go etcd opens this file first, and refuses to start: it is not a bbolt file
 //! ```
+//!
+//! In format 4, `db` is a directory. A tool that takes it for one file fails, and a recursive copy has
+//! all of the data.
 
 mod migration;
 mod relocation;
@@ -42,7 +45,7 @@ const RENAMED: [(&str, &str); 3] = [("log", "wal"), (data::DIR, "snap"), ("keysp
 pub enum Contents {
     /// No member's data.
     Empty,
-    /// Format 3.
+    /// Format 3 or 4.
     Current,
     /// Format 1 or 2.
     Legacy,
@@ -193,10 +196,9 @@ impl Layout {
 
     /// Translates the path of a file to format 3.
     fn on_disk(&self, path: &str) -> io::Result<String> {
-        Ok(if path == data::FILE && self.is_relocated()? {
-            format!("snap/{}", relocation::DATA_FILE)
-        } else {
-            etcd_name(path)
+        Ok(match path.strip_prefix(data::FILE) {
+            Some(rest) if self.is_relocated()? => format!("snap/{}{rest}", relocation::DATA_FILE),
+            _ => etcd_name(path),
         })
     }
 }
@@ -227,6 +229,8 @@ impl FileSystem for EtcdNames {
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        // A migration leaves only the excerpt under the data file's names.
+        let has_data_file = directory != data::DIR || self.layout.data_file().exists();
         let rename = |name: String| {
             let name = if name == relocation::DATA_FILE { "db".to_owned() } else { name };
             RENAMED
@@ -235,8 +239,11 @@ impl FileSystem for EtcdNames {
                 .map_or(name, |(internal, _)| (*internal).to_owned())
         };
         let mut names: Vec<String> =
-            self.root.list(&etcd_name(directory))?.into_iter().map(rename).collect();
-        names.retain(|name| name != relocation::GUARD_SEGMENT);
+            self.root.list(&self.layout.on_disk(directory)?)?.into_iter().map(rename).collect();
+        names.retain(|name| {
+            name != relocation::GUARD_SEGMENT
+                && (has_data_file || !data::FILE.ends_with(name.as_str()))
+        });
         names.sort_unstable();
         // A relocated data file hides the excerpt.
         names.dedup();
@@ -256,11 +263,11 @@ impl FileSystem for EtcdNames {
     }
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
-        self.root.create_dir(&etcd_name(path))
+        self.root.create_dir(&self.layout.on_disk(path)?)
     }
 
     fn sync_dir(&self, directory: &str) -> io::Result<()> {
-        self.root.sync_dir(&etcd_name(directory))
+        self.root.sync_dir(&self.layout.on_disk(directory)?)
     }
 
     fn lock(&self, path: &str) -> io::Result<Lock> {
@@ -281,6 +288,6 @@ impl FileSystem for EtcdNames {
     }
 
     fn inode(&self, directory: &str) -> io::Result<String> {
-        self.root.inode(&etcd_name(directory))
+        self.root.inode(&self.layout.on_disk(directory)?)
     }
 }

@@ -10,7 +10,7 @@
 //!   origin                        shows whether the directory is a copy
 //!   lock                          held by the process that has the directory open
 //!   log/0000000000000001.log …    the WAL: hard state and entries
-//!   data/keyspace.data            the keyspace as of some entry: redb over checksummed pages
+//!   data/keyspace.data/           the data file: the keyspace as of some entry, in segments
 //!   journal, journal.old          recent events
 //! ```
 //!
@@ -54,9 +54,10 @@ mod wal_repair;
 
 pub use copy::{duplicate, duplicate_data_file, duplicate_without_log, is_wal_dir};
 pub use data::{
-    AnonymousTempFile, DataError, DataFile, DataFileCacheSizes, DataFileDir, DataFileExportReader,
-    DataFileSurvey, DataValues, FrozenValues, LostRows, Machine, ReceiveError, SealedData,
-    SnapshotStream, SurveyedCommit, is_data_file,
+    AnonymousTempFile, ChangeChecksum, CleaningGoal, CleaningStep, DataError, DataFile,
+    DataFileDir, DataFileExportReader, DataFileOptions, DataFileSurvey, DataValues, Findings,
+    FrozenValues, Machine, ReceiveError, SealedData, SnapshotStream, SurveyedChange,
+    flush_and_clean, is_data_file, migration_bytes, root_file,
 };
 pub use data_repair::{
     AwaitedSnapshot, RepairContext, compact_wal, discard_data_file, ensure_no_data_repair,

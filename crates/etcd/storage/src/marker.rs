@@ -1,7 +1,7 @@
 //! The marker file, which records the owner of a data directory and the location of its WAL.
 //!
 //! ```text
-//!   quorate data folder, format 1
+//!   quorate data folder, format 4
 //!   identity 00000000000000aa00000000000000bb
 //!   state member                                  or: unborn
 //!   checksum 1f2e3d4c
@@ -11,27 +11,24 @@
 //! state `member` once everything is durable. This distinguishes an interrupted creation from a
 //! member that has lost its WAL.
 //!
-//! A separate WAL directory ([`crate::wal_directory`]) adds a line that earlier releases do not
-//! support:
+//! A separate WAL directory ([`crate::wal_directory`]) adds a line:
 //!
 //! ```text
-//!   quorate data folder, format 2
-//!   …
 //!   log apart 1f2e3d4c5b6a7988 /fast/m1           or: moving, moved; two ids while the id is being rotated
 //! ```
 //!
-//! While a [restore is pending](crate::restored), the format is 3, with the same lines. Earlier
-//! releases would ignore the revision skip and diverge, so they must refuse the directory.
+//! Formats 1 to 3 have the same lines. The number keeps out the releases that cannot read the rest of
+//! the directory.
 
 use crate::error::OpenError;
-use crate::file_names::{MARKER, RESTORED};
+use crate::file_names::MARKER;
 use std::fmt::Write;
 use std::io;
-use storage::{Disk, DiskError, DiskOperation, Identity, disk_error, list_dir, replace_file};
+use storage::{Disk, DiskError, DiskOperation, Identity, disk_error, replace_file};
 
 pub(crate) const TEMP_FILE: &str = "quorate.tmp";
 
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 const TITLE: &str = "quorate data folder, format ";
 /// Maximum file size: enough for the longest path, or for the data directory ids of a thousand
 /// members.
@@ -78,20 +75,24 @@ impl MarkerFile {
 
     /// Atomically and durably replaces the file.
     pub(crate) fn write(&self, disk: &Disk) -> Result<(), DiskError> {
-        self.write_as(disk, is_restore_pending(disk)?)
-    }
-
-    pub(crate) fn write_as(&self, disk: &Disk, is_restore_pending: bool) -> Result<(), DiskError> {
         // A restored `unborn` marker would discard the member's files, so it has no copy.
         let replace = if self.initialized { replace_with_copy } else { replace_file };
-        replace(disk, TEMP_FILE, MARKER, self.encode(is_restore_pending).as_bytes())
+        replace(disk, TEMP_FILE, MARKER, self.encode(FORMAT).as_bytes())
     }
 
-    fn encode(&self, is_restore_pending: bool) -> String {
+    /// Rewrites a member's marker in the current format.
+    pub(crate) fn upgrade(disk: &Disk) -> Result<(), DiskError> {
+        match MarkerFile::read(disk) {
+            Ok(Some(marker)) if marker.initialized => marker.write(disk),
+            Err(OpenError::Disk(error)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    fn encode(&self, format: u32) -> String {
         let identity = u128::from_be_bytes(self.identity.0);
         let state = if self.initialized { "member" } else { "unborn" };
-        let (format, log) = self.log.as_ref().map_or((1, String::new()), |log| (2, log.encode()));
-        let format = if is_restore_pending { 3 } else { format };
+        let log = self.log.as_ref().map(RecordedWalDir::encode).unwrap_or_default();
         with_checksum(format!("{TITLE}{format}\nidentity {identity:032x}\nstate {state}\n{log}"))
     }
 
@@ -107,7 +108,7 @@ impl MarkerFile {
         };
         let marker = MarkerFile { identity: Identity(identity.to_be_bytes()), initialized, log };
         // Re-encoding verifies both the format and the checksum.
-        (marker.encode(false) == text || marker.encode(true) == text).then_some(marker)
+        (1..=FORMAT).any(|format| marker.encode(format) == text).then_some(marker)
     }
 }
 
@@ -140,10 +141,6 @@ impl RecordedWalDir {
             .collect::<Option<_>>()?;
         Some(RecordedWalDir { stage, ids, dir: fields.next()?.to_owned() })
     }
-}
-
-pub(crate) fn is_restore_pending(disk: &Disk) -> Result<bool, DiskError> {
-    Ok(list_dir(disk, "")?.unwrap_or_default().iter().any(|name| name == RESTORED))
 }
 
 /// Like [`replace_file`], and first replaces the copy for [`crate::repair_metadata`].

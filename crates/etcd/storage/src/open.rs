@@ -1,6 +1,6 @@
 //! Opens, recovers and initializes a member's WAL and data file.
 
-use crate::data::{DataError, DataFileCacheSizes, DataFileDir, Machine, ReceiveError};
+use crate::data::{DataError, DataFileDir, DataFileOptions, Machine, ReceiveError};
 use crate::data_repair::{self, AwaitedSnapshot, RepairContext};
 use crate::directory::{BlankDir, LockedDir, LockedMemberDirs, lock_dirs};
 use crate::error::OpenError;
@@ -47,7 +47,7 @@ pub struct OpenedMemberDir {
 pub fn open_keyspace(
     dirs: impl Into<MemberDirs>,
     options: LogOptions,
-    data_options: DataFileCacheSizes,
+    data_options: DataFileOptions,
 ) -> Result<OpenOutcome, OpenError> {
     open(dirs.into(), options, data_options, None)
 }
@@ -57,7 +57,7 @@ pub fn open_keyspace(
 pub fn open_and_repair(
     dirs: impl Into<MemberDirs>,
     options: LogOptions,
-    data_options: DataFileCacheSizes,
+    data_options: DataFileOptions,
     repair: RepairContext,
 ) -> Result<OpenOutcome, OpenError> {
     open(dirs.into(), options, data_options, Some(repair))
@@ -66,7 +66,7 @@ pub fn open_and_repair(
 fn open(
     dirs: MemberDirs,
     options: LogOptions,
-    data_options: DataFileCacheSizes,
+    data_options: DataFileOptions,
     repair: Option<RepairContext>,
 ) -> Result<OpenOutcome, OpenError> {
     match lock_dirs(dirs, options)? {
@@ -80,7 +80,7 @@ fn open(
 fn reopen(
     member: LockedMemberDirs,
     options: LogOptions,
-    data_options: DataFileCacheSizes,
+    data_options: DataFileOptions,
     repair: Option<RepairContext>,
 ) -> Result<OpenedMemberDir, OpenError> {
     let LockedMemberDirs { disk, lock, identity, wal_location } = member;
@@ -140,18 +140,12 @@ fn align_log(log: &mut Log, machine: Option<&Machine>) -> Result<(), OpenError> 
     if applied.index <= log.base().index {
         return Err(OpenError::Gap { base: log.base().index, snapshot: applied.index });
     }
-    if !is_received_snapshot(machine)? {
+    // Flushes follow WAL syncs, so only a received snapshot with no later flush may be ahead.
+    if !machine.is_some_and(|machine| machine.values().file().is_received()) {
         return Err(OpenError::EntriesLost { last: log.last().index, data: applied.index });
     }
     // A peer's snapshot was published, but the WAL was not reset yet.
     Ok(log.reset_to(applied)?)
-}
-
-/// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of
-/// the WAL, because flushes follow WAL syncs.
-fn is_received_snapshot(machine: Option<&Machine>) -> Result<bool, DataError> {
-    let Some(machine) = machine else { return Ok(false) };
-    machine.values().file().is_received()
 }
 
 impl BlankDir {
@@ -161,7 +155,7 @@ impl BlankDir {
         identity: Identity,
         hard_state: HardState,
         entries: Vec<Entry>,
-        options: DataFileCacheSizes,
+        options: DataFileOptions,
     ) -> Result<OpenedMemberDir, DataError> {
         let mut data_file_dir = None;
         let mut machine = None;
@@ -193,7 +187,7 @@ impl BlankDir {
         identity: Identity,
         hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
-        options: DataFileCacheSizes,
+        options: DataFileOptions,
     ) -> Result<Machine, ReceiveError> {
         let (machine, log) =
             self.create_from_snapshot(identity, hard_state, chunks, None, options)?;
@@ -210,7 +204,7 @@ impl BlankDir {
         hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Position,
-        options: DataFileCacheSizes,
+        options: DataFileOptions,
     ) -> Result<(Machine, Log), ReceiveError> {
         self.create_from_snapshot(identity, hard_state, chunks, Some(base), options)
     }
@@ -221,15 +215,11 @@ impl BlankDir {
         hard_state: HardState,
         chunks: &mut dyn Iterator<Item = Bytes>,
         base: Option<Position>,
-        options: DataFileCacheSizes,
+        options: DataFileOptions,
     ) -> Result<(Machine, Log), ReceiveError> {
         let mut machine = None;
         let (_, _lock, mut log) = self.create_member(identity, hard_state, Vec::new(), |disk| {
-            machine = Some(
-                DataFileDir::open(disk, identity, options)?
-                    .receive("restored", chunks)?
-                    .publish()?,
-            );
+            machine = Some(DataFileDir::open(disk, identity, options)?.receive(chunks)?.publish()?);
             Ok::<(), ReceiveError>(())
         })?;
         let machine = machine.expect("set by the populate callback");

@@ -6,14 +6,11 @@
 //! ```
 //!
 //! The file has no effect once the cluster has served ([`keyspace::Keyspace::has_served`]), and is
-//! removed when the data file shows that. Until then, the [marker](crate::marker) keeps earlier
-//! releases out.
+//! removed when the data file shows that.
 
 use crate::Machine;
-use crate::file_names::{MARKER, RESTORED};
+use crate::file_names::RESTORED;
 use crate::layout::Layout;
-use crate::marker::{MarkerFile, is_restore_pending};
-use crate::metadata_repair::read_intact;
 use std::io::ErrorKind;
 use std::path::Path;
 use storage::{Disk, DiskError, DiskOperation, disk_error, replace_file};
@@ -33,18 +30,15 @@ impl PendingRestore {
     /// Durably records the restore in a new directory.
     pub fn write(self, disk: &Disk) -> Result<(), DiskError> {
         let tool = if self.is_by_go { "etcd" } else { "quorate" };
-        replace_file(disk, TEMP_FILE, RESTORED, format!("{} {tool}\n", self.revision).as_bytes())?;
-        rewrite_marker(disk, true)
+        replace_file(disk, TEMP_FILE, RESTORED, format!("{} {tool}\n", self.revision).as_bytes())
     }
 
     /// Removes the record, if there is one. The data file must show that the cluster has served.
     pub fn clear(disk: &Disk) -> Result<(), DiskError> {
-        if !is_restore_pending(disk)? {
-            return Ok(());
+        match disk.remove(RESTORED) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            result => result.map_err(disk_error(disk, DiskOperation::Remove, RESTORED)),
         }
-        // The file goes last, so that the next start repeats this after a crash.
-        rewrite_marker(disk, false)?;
-        disk.remove(RESTORED).map_err(disk_error(disk, DiskOperation::Remove, RESTORED))
     }
 
     /// Reads the file in `data_dir`, unless `machine` shows that the cluster has served. A damaged
@@ -68,42 +62,9 @@ impl PendingRestore {
     }
 }
 
-fn rewrite_marker(disk: &Disk, is_restore_pending: bool) -> Result<(), DiskError> {
-    let marker = read_intact(disk, MARKER)?.and_then(|text| MarkerFile::parse(&text));
-    if let Some(marker) = marker {
-        marker.write_as(disk, is_restore_pending)?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use consensus::NodeId;
-    use storage::Identity;
-
-    #[test]
-    fn earlier_releases_refuse_the_marker_only_while_the_restore_is_pending() {
-        let dir = tempfile::tempdir().unwrap();
-        let disk = Disk::real(dir.path());
-        let title =
-            || read_intact(&disk, MARKER).unwrap().unwrap().lines().next().unwrap().to_owned();
-        let marker =
-            MarkerFile { identity: Identity::of(1, NodeId(2)), initialized: true, log: None };
-        marker.write(&disk).unwrap();
-
-        PendingRestore { revision: 42, is_by_go: false }.write(&disk).unwrap();
-        assert_eq!(title(), "quorate data folder, format 3");
-        assert_eq!(MarkerFile::read(&disk).unwrap().as_ref(), Some(&marker));
-
-        // The first start may move the WAL, which rewrites the marker.
-        marker.write(&disk).unwrap();
-        assert_eq!(title(), "quorate data folder, format 3");
-
-        PendingRestore::clear(&disk).unwrap();
-        assert_eq!(title(), "quorate data folder, format 1");
-        assert!(!is_restore_pending(&disk).unwrap());
-    }
 
     #[test]
     fn inaccessible_file_counts_as_a_pending_restore() {

@@ -11,7 +11,7 @@ use crate::membership;
 use crate::metadata_repair::read_intact;
 use crate::wal_directory::WalOwner;
 use std::path::Path;
-use storage::repair::{Component, Damage, set_aside_files};
+use storage::repair::{Component, Damage};
 use storage::{Disk, Identity, Lock, LogSurvey};
 
 /// The locked directories of a stopped member.
@@ -60,24 +60,15 @@ impl SurveyedDirs {
         };
 
         // A repair may have set the data file aside without replacing it.
-        let mut set_aside = set_aside_files(&data, data::DIR)?;
-        let path = if layout.data_file().exists() {
-            Some(data::FILE.to_owned())
-        } else {
-            let file = data.describe(data::FILE);
+        let (mut set_aside, mut data_file) = DataFileSurvey::all(&data, identity)?;
+        if data_file.is_none() {
             damage.push(Damage {
                 component: Component::DataFile,
-                file,
+                file: data.describe(data::FILE),
                 detail: "the file is missing".to_owned(),
             });
-            set_aside.pop().map(|(_, path)| path)
-        };
-        let data_file =
-            path.map(|path| DataFileSurvey::open(&data, &path, identity)).transpose()?;
-        let set_aside = set_aside
-            .iter()
-            .map(|(_, path)| DataFileSurvey::open(&data, path, identity))
-            .collect::<Result<_, _>>()?;
+            data_file = set_aside.pop();
+        }
         Ok(Some(SurveyedDirs { identity, data, log, data_file, set_aside, damage, _locks }))
     }
 

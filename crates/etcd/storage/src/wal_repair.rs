@@ -1,7 +1,7 @@
 //! Decides at startup whether a corrupt WAL can be repaired. [`LogRepair`] rewrites it, and Raft
 //! recovers the lost entries.
 
-use crate::data::{self, DataError, DataFile, DataFileCacheSizes, DataFileDir};
+use crate::data::{self, DataError, DataFile, DataFileDir, DataFileOptions};
 use crate::directory::{LockedDir, lock_dirs};
 use crate::error::OpenError;
 use crate::membership::MembershipFile;
@@ -77,7 +77,7 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
     };
     let root = &member.disk;
     let identity = member.identity;
-    let machine = match DataFileDir::open(root, identity, DataFileCacheSizes::default())?.load() {
+    let machine = match DataFileDir::open(root, identity, DataFileOptions::default())?.load() {
         Err(failure) if failure.damage().is_none() => return Err(failure.into()),
         loaded => loaded.ok().flatten(),
     };
@@ -88,10 +88,10 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
         members = newer.members;
     }
     let has_peers = members.iter().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
-    // The repair drops the entries that the data file covers, so every page must be intact, and not
+    // The repair drops the entries that the data file covers, so every record must be intact, and not
     // only those that loading reads.
     let is_corrupt = match machine {
-        Some(machine) => has_corrupt_page(machine.values().file())?,
+        Some(machine) => has_corrupt_record(machine.values().file())?,
         None => false,
     };
     // A corrupt data file covers nothing. Its own repair follows, and replays the new WAL.
@@ -100,13 +100,13 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
         CorruptWal { root, wal: member.wal_location.disk(root), identity, covered, has_peers }
             .plan(error, now)?;
     if is_corrupt {
-        repair::set_aside(root, data::FILE)?;
+        data::set_aside(root)?;
     }
     Ok(plan.execute()?)
 }
 
-fn has_corrupt_page(file: &DataFile) -> Result<bool, DataError> {
-    match file.scrub(&mut Scrubber::new(|_| true), 0, &|| file.clone()) {
+fn has_corrupt_record(file: &DataFile) -> Result<bool, DataError> {
+    match file.scrub(&mut Scrubber::new(|_| true), 0) {
         Ok(_) => Ok(false),
         Err(ScrubError::Damaged(_)) => Ok(true),
         // An error that is no evidence against the file must not cause its repair.

@@ -1,5 +1,6 @@
 //! Tests of the data file under disk faults.
 
+use crate::cleaner::{DIR, MANIFEST, segments};
 use crate::keys::{apply, command, observable_state};
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
@@ -8,8 +9,8 @@ use consensus::{
     Append, Entry, EntryKind, HardState, Persist, Position, Restore, Rng, StateMachine, Ticket,
 };
 use etcd_storage::{
-    DataError, DataFileCacheSizes, Machine, OpenError, OpenOutcome, OpenedMemberDir, ReceiveError,
-    open_keyspace,
+    CleaningGoal, DataError, DataFileOptions, Machine, OpenError, OpenOutcome, OpenedMemberDir,
+    ReceiveError, open_keyspace,
 };
 use keyspace::{
     Command, Keyspace, KeyspaceResult, MemoryValues, PutRequest, ReadValues, ValueStore,
@@ -17,11 +18,11 @@ use keyspace::{
 use std::collections::BTreeMap;
 
 /// Small enough that most reads miss the cache.
-pub(crate) const SMALL_CACHES: DataFileCacheSizes =
-    DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+pub(crate) const SMALL_DATA: DataFileOptions =
+    DataFileOptions { segment_bytes_min: 4 << 10, memory_bytes: 2_000 };
 
 fn blank_or_member(disk: &MemoryDisk) -> Option<OpenedMemberDir> {
-    match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
+    match open_keyspace(disk.disk(), SMALL, SMALL_DATA) {
         Ok(OpenOutcome::Member(store)) => Some(*store),
         Ok(OpenOutcome::Blank(_)) => None,
         Err(error) => panic!("{error}"),
@@ -33,9 +34,9 @@ fn reopen(disk: &MemoryDisk) -> OpenedMemberDir {
 }
 
 pub(crate) fn bootstrap(disk: &MemoryDisk) -> Result<OpenedMemberDir, DataError> {
-    match open_keyspace(disk.disk(), SMALL, SMALL_CACHES) {
+    match open_keyspace(disk.disk(), SMALL, SMALL_DATA) {
         Ok(OpenOutcome::Blank(blank)) => {
-            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES)
+            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_DATA)
         }
         _ => panic!("expected a blank directory"),
     }
@@ -128,6 +129,7 @@ fn file_backed_keyspace_matches_in_memory_model() {
             }
             if model.rng.one_in(1, 9) {
                 store.machine.sweep(50);
+                store.machine.values().file().clean(CleaningGoal::Complete, 1_000).unwrap();
             }
             if step % 7 == 0 {
                 assert_eq!(
@@ -187,6 +189,9 @@ fn repeated_values_match_model() {
                     }
                 }
             }
+            machine.values().file().clean(CleaningGoal::Complete, 1_000).unwrap();
+            machine.values_mut().release_replaced_segments();
+
             let from = keyspace::Revision::default();
             assert!(machine.values().scan(from).eq(model.values().scan(from)), "seed {seed}");
         }
@@ -303,35 +308,38 @@ fn sector_corruption_is_never_silent() {
     }
     assert!(flush(&mut store.machine));
     drop(store);
-    let path = "data/keyspace.data";
-    let bytes = disk.bytes(path);
     let mut detected_at_open = 0;
     let mut detected_on_read = 0;
     let mut harmless = 0;
-    for sector in 0..bytes.len() / 512 {
-        if bytes[sector * 512..(sector + 1) * 512].iter().all(|&byte| byte == 0) {
-            continue;
-        }
+    let sectors =
+        |path: String| (0..disk.bytes(&path).len() / 512).map(move |sector| (path.clone(), sector));
+    for (path, sector) in disk.files(DIR).into_iter().flat_map(sectors) {
         let copy = disk.copy();
         let zeroed = sector % 5 == 0;
-        copy.corrupt(path, |bytes| {
+        copy.corrupt(&path, |bytes| {
             if zeroed {
                 bytes[sector * 512..(sector + 1) * 512].fill(0);
             } else {
                 bytes[sector * 512 + model.rng.below(512) as usize] ^= 1 << model.rng.below(8);
             }
         });
-        match open_keyspace(copy.disk(), SMALL, SMALL_CACHES) {
+        match open_keyspace(copy.disk(), SMALL, SMALL_DATA) {
             Err(OpenError::Data(DataError::Corrupt { file, offset })) => {
                 assert_eq!(file, path);
-                assert!(offset < bytes.len() as u64);
+                assert!(offset < disk.bytes(&path).len() as u64);
                 detected_at_open += 1;
             }
             Err(error) => panic!("sector {sector}: {error}"),
             Ok(OpenOutcome::Blank(_)) => panic!("sector {sector}: member was lost"),
-            Ok(OpenOutcome::Member(mut store)) => {
+            Ok(OpenOutcome::Member(store)) => {
                 let responses = observable_state(&store.machine);
-                if let Some(error) = store.machine.values_mut().take_error() {
+                for (response, expected) in responses.iter().zip(&model.history[&300]) {
+                    assert!(
+                        response == expected
+                            || *response == Err(keyspace::KeyspaceError::Unreadable)
+                    );
+                }
+                if let Some(error) = store.machine.values().error() {
                     let is_corruption =
                         matches!(error, DataError::Corrupt { .. } | DataError::Unreadable { .. });
                     assert!(is_corruption, "sector {sector}: {error}");
@@ -347,8 +355,8 @@ fn sector_corruption_is_never_silent() {
         "{detected_at_open} detected at startup, {detected_on_read} detected on read, {harmless} \
          harmless"
     );
-    assert!(detected_on_read > 0, "startup must not read every page");
-    assert!(detected_at_open + detected_on_read > 200);
+    assert!(detected_on_read > 0, "startup must not read every value");
+    assert!(detected_at_open + detected_on_read > 100);
 }
 
 #[test]
@@ -377,14 +385,14 @@ fn snapshot_stream_round_trips() {
         let mut restored =
             Keyspace::<MemoryValues>::restore(&mut chunks.clone().into_iter()).unwrap();
         model.check(&mut restored, at.index);
-        let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
+        let sealed = store.data_file_dir.receive(&mut chunks.into_iter()).unwrap();
         assert_eq!(
             (sealed.position(), observable_state(sealed.machine())),
             (at, model.history[&at.index].clone())
         );
         sealed.discard().unwrap();
     }
-    assert_eq!(disk.files("data").len(), 1);
+    assert!(disk.files(DIR).iter().all(|path| path == MANIFEST || path.contains("/1-")));
 }
 
 /// Returns a model at index 150, ahead of the members under test, and its snapshot.
@@ -403,7 +411,7 @@ fn peer_snapshot(seed: u64) -> (Model, Vec<Bytes>) {
 fn snapshot_install_is_crash_atomic() {
     let mut rng = Rng::new(4);
     let (new, chunks) = peer_snapshot(21);
-    for operations in (0..).step_by(2) {
+    for operations in 0.. {
         let disk = MemoryDisk::new();
         let mut store = bootstrap(&disk).unwrap();
         let mut old = Model::new(20);
@@ -413,8 +421,7 @@ fn snapshot_install_is_crash_atomic() {
         }
         assert!(flush(&mut store.machine));
         disk.crash_after(operations);
-        let installed = match store.data_file_dir.receive("from-2", &mut chunks.clone().into_iter())
-        {
+        let installed = match store.data_file_dir.receive(&mut chunks.clone().into_iter()) {
             Ok(sealed) => sealed.install(&mut store.log).is_ok(),
             Err(ReceiveError::Data(_)) => false,
             Err(error) => panic!("{error}"),
@@ -444,10 +451,10 @@ fn truncated_snapshot_leaves_no_files() {
     let store = bootstrap(&disk).unwrap();
     let (_, chunks) = peer_snapshot(2);
     for length in [0, 1, chunks.len() / 2, chunks.len() - 1] {
-        let result = store.data_file_dir.receive("from-2", &mut chunks[..length].iter().cloned());
+        let result = store.data_file_dir.receive(&mut chunks[..length].iter().cloned());
         assert!(matches!(result, Err(ReceiveError::Restore(_))));
     }
-    assert_eq!(disk.files("data").len(), 1);
+    assert_eq!(disk.files(DIR), [MANIFEST]);
 }
 
 #[test]
@@ -455,13 +462,37 @@ fn gap_between_data_file_and_wal_is_rejected() {
     let disk = MemoryDisk::new();
     let mut store = bootstrap(&disk).unwrap();
     let (_, chunks) = peer_snapshot(1);
-    let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
+    let sealed = store.data_file_dir.receive(&mut chunks.into_iter()).unwrap();
     drop(sealed.install(&mut store.log).unwrap());
     drop(store);
     let without = disk.copy();
-    storage::FileSystem::remove(&without, "data/keyspace.data").unwrap();
-    let error = open_keyspace(without.disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+    storage::FileSystem::remove(&without, MANIFEST).unwrap();
+    let error = open_keyspace(without.disk(), SMALL, SMALL_DATA).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::Gap { base: 150, snapshot: 0 }), "{error}");
+}
+
+fn copy_data_file(from: &MemoryDisk, to: &MemoryDisk) {
+    from.files(DIR).iter().for_each(|path| to.put(path, &from.bytes(path)));
+}
+
+#[test]
+fn late_flush_of_a_replaced_file_changes_nothing() {
+    let disk = MemoryDisk::new();
+    let mut store = bootstrap(&disk).unwrap();
+    let mut old = Model::new(20);
+    for _ in 0..100 {
+        let _ = apply(&mut store.machine, old.step());
+    }
+    let late = store.machine.flush();
+
+    let (new, chunks) = peer_snapshot(21);
+    let sealed = store.data_file_dir.receive(&mut chunks.into_iter()).unwrap();
+    drop(sealed.install(&mut store.log).unwrap());
+    let installed = segments(&disk);
+    store.machine.values().file().write(&late).unwrap();
+
+    assert_eq!(segments(&disk), installed);
+    new.check(&mut reopen(&disk.after_crash()).machine, 150);
 }
 
 #[test]
@@ -477,25 +508,22 @@ fn wal_missing_applied_entries_is_rejected() {
     }
     assert!(flush(&mut store.machine));
     drop(store);
-    let data = disk.bytes("data/keyspace.data");
-    older.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    copy_data_file(&disk, &older);
     let error =
-        open_keyspace(older.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+        open_keyspace(older.after_crash().disk(), SMALL, SMALL_DATA).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::EntriesLost { last: 20, data: 50 }), "{error}");
     // A received snapshot may be ahead of the WAL, but only until the next flush.
     let mut store = reopen(&disk);
     let before = disk.copy();
     let (_, chunks) = peer_snapshot(1);
-    let sealed = store.data_file_dir.receive("from-2", &mut chunks.into_iter()).unwrap();
+    let sealed = store.data_file_dir.receive(&mut chunks.into_iter()).unwrap();
     let mut machine = sealed.install(&mut store.log).unwrap();
-    let data = disk.bytes("data/keyspace.data");
-    before.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    copy_data_file(&disk, &before);
     assert_eq!(reopen(&before.after_crash()).recovered.base.index, 150);
     assert!(flush(&mut machine));
-    let data = disk.bytes("data/keyspace.data");
-    before.corrupt("data/keyspace.data", |bytes| *bytes = data);
+    copy_data_file(&disk, &before);
     let error =
-        open_keyspace(before.after_crash().disk(), SMALL, SMALL_CACHES).map(|_| ()).unwrap_err();
+        open_keyspace(before.after_crash().disk(), SMALL, SMALL_DATA).map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::EntriesLost { last: 60, data: 150 }), "{error}");
 }
 
@@ -504,12 +532,12 @@ fn member_creation_is_crash_atomic() {
     let mut rng = Rng::new(3);
     for operations in 0.. {
         let disk = MemoryDisk::new();
-        let Ok(OpenOutcome::Blank(blank)) = open_keyspace(disk.disk(), SMALL, SMALL_CACHES) else {
+        let Ok(OpenOutcome::Blank(blank)) = open_keyspace(disk.disk(), SMALL, SMALL_DATA) else {
             panic!("expected a blank directory")
         };
         disk.crash_after(operations);
         let created =
-            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_CACHES).is_ok();
+            blank.create_keyspace(IDENTITY, HardState::default(), Vec::new(), SMALL_DATA).is_ok();
         for _ in 0..5 {
             let after = disk.after_power_failure(&mut rng);
             if blank_or_member(&after).is_none() {
@@ -542,7 +570,8 @@ fn disk_operations_are_deterministic() {
         let mut reopened = reopen(&disk);
         observable_state(&reopened.machine);
         flush(&mut reopened.machine);
-        (disk.operations(), disk.bytes("data/keyspace.data"))
+        let contents: Vec<_> = disk.files(DIR).iter().map(|path| disk.bytes(path)).collect();
+        (disk.operations(), contents)
     };
     let first = run();
     let second = run();

@@ -1,6 +1,7 @@
 //! Repairs of the data file.
 
-use crate::data::{SMALL_CACHES, bootstrap, flush, log_entries};
+use crate::cleaner::{MANIFEST, segments};
+use crate::data::{SMALL_DATA, bootstrap, flush, log_entries};
 use crate::keys::apply;
 use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
@@ -12,7 +13,6 @@ use keyspace::{Command, Member, PutRequest};
 use std::time::Duration;
 use storage::repair::{self, Component, Damage};
 
-const FILE: &str = "data/keyspace.data";
 const VOTE: HardState = HardState { epoch: 1, current: 0, vote: Some(NodeId(7)), committed: 0 };
 const BASE: u64 = 5;
 const LAST: u64 = 10;
@@ -48,7 +48,7 @@ fn member(is_compacted: bool) -> MemoryDisk {
 
 fn open(disk: &MemoryDisk) -> Result<OpenedMemberDir, OpenError> {
     let context = RepairContext { now: Duration::ZERO, has_configured_peers: true };
-    let OpenOutcome::Member(store) = open_and_repair(disk.disk(), SMALL, SMALL_CACHES, context)?
+    let OpenOutcome::Member(store) = open_and_repair(disk.disk(), SMALL, SMALL_DATA, context)?
     else {
         panic!("no member")
     };
@@ -66,7 +66,7 @@ fn repair_with(disk: &MemoryDisk, index: u64) -> Option<bool> {
         .install(
             store
                 .data_file_dir
-                .receive("peer", &mut std::iter::from_fn(|| stream.next_chunk(100).unwrap()))
+                .receive(&mut std::iter::from_fn(|| stream.next_chunk(100).unwrap()))
                 .ok()?,
         )
         .ok()
@@ -75,7 +75,7 @@ fn repair_with(disk: &MemoryDisk, index: u64) -> Option<bool> {
 fn report(disk: &MemoryDisk) {
     repair::report(
         &disk.disk(),
-        &Damage::new(Component::DataFile, FILE, "found by a read"),
+        &Damage::new(Component::DataFile, MANIFEST, "found by a read"),
         Duration::ZERO,
     )
     .unwrap();
@@ -96,7 +96,7 @@ fn only_member(index: u64) -> MembershipFile {
 fn snapshot_must_reach_the_wal_and_discards_no_later_entry() {
     for index in [BASE, LAST - 1, LAST + 3] {
         let disk = member(true);
-        disk.corrupt(FILE, Vec::clear);
+        disk.corrupt(MANIFEST, Vec::clear);
         assert_eq!(repair_with(&disk, BASE - 1), Some(false));
         assert_eq!(repair_with(&disk, index), Some(true));
         let store = open(&disk).unwrap();
@@ -110,7 +110,7 @@ fn snapshot_must_reach_the_wal_and_discards_no_later_entry() {
 fn repair_resumes_after_a_power_failure_at_any_operation() {
     for (is_compacted, applied) in [(false, 0), (true, LAST - 1)] {
         let original = member(is_compacted);
-        original.corrupt(FILE, |bytes| bytes[40] ^= 1);
+        original.corrupt(MANIFEST, |bytes| bytes[40] ^= 1);
         for operations in 0.. {
             let disk = original.copy();
             disk.crash_after(operations);
@@ -120,10 +120,10 @@ fn repair_resumes_after_a_power_failure_at_any_operation() {
             let store = open(&disk).unwrap();
             assert_eq!((store.machine.applied().index, store.recovered.last), (applied, LAST));
             assert_eq!(store.recovered.hard_state.vote, VOTE.vote);
-            assert!(
-                disk.bytes("data/corrupt-1-keyspace.data.bad")[..512]
-                    == original.bytes(FILE)[..512]
-            );
+            for path in segments(&original).into_iter().chain([MANIFEST.to_owned()]) {
+                let set_aside = path.replace(".data/", ".data/corrupt-1-") + ".bad";
+                assert!(disk.bytes(&set_aside) == original.bytes(&path));
+            }
             if is_complete {
                 break;
             }
@@ -136,9 +136,9 @@ fn only_member_keeps_its_file_and_starts_once_it_is_readable() {
     let disk = member(true);
     only_member(1).update(&disk.disk()).unwrap();
     report(&disk);
-    disk.corrupt(FILE, |bytes| bytes[40] ^= 1);
+    disk.corrupt(MANIFEST, |bytes| bytes[40] ^= 1);
     assert!(matches!(open(&disk), Err(OpenError::OnlyCopyCorrupt(_))));
-    disk.corrupt(FILE, |bytes| bytes[40] ^= 1);
+    disk.corrupt(MANIFEST, |bytes| bytes[40] ^= 1);
     assert_eq!(open(&disk).unwrap().machine.applied().index, BASE + 1);
 }
 
@@ -149,7 +149,7 @@ fn lost_first_segment_does_not_commit_its_entries() {
         log_entries(&mut open(&disk).unwrap(), 5_000);
         disk.disk().remove("log/0000000000000001.log").unwrap();
         if !has_data_file {
-            disk.disk().remove(FILE).unwrap();
+            disk.disk().remove(MANIFEST).unwrap();
         }
         assert!(matches!(open(&disk), Err(OpenError::UncommittedBase { .. })));
     }
@@ -169,7 +169,7 @@ fn restart_ends_the_wait_after_a_temporary_read_error() {
 fn replay_remembers_that_the_last_membership_change_is_committed() {
     let disk = member(false);
     only_member(BASE).update(&disk.disk()).unwrap();
-    disk.corrupt(FILE, Vec::clear);
+    disk.corrupt(MANIFEST, Vec::clear);
     assert_eq!(open(&disk).unwrap().recovered.hard_state.committed, BASE);
 }
 
@@ -189,33 +189,38 @@ fn membership_file_never_regresses_and_detects_any_flipped_bit() {
 }
 
 #[test]
-fn outdated_first_sector_is_corruption_or_harmless() {
-    let mut detected = 0;
-    for age in 1..=8 {
-        let disk = MemoryDisk::new();
-        let mut store = applied_up_to(&disk, 1);
-        log_entries(&mut store, 1_000);
-        let mut sectors = Vec::new();
-        for round in 0..12 {
-            sectors.push(disk.bytes(FILE)[..512].to_vec());
-            for key in 0..[1, 30, 5][round % 3] {
-                let put = PutRequest {
-                    key: format!("key{key}").into(),
-                    value: vec![1; 300].into(),
-                    ..PutRequest::default()
-                };
-                apply(&mut store.machine, Command::Put(put)).unwrap();
-            }
-            assert!(flush(&mut store.machine));
-        }
-        let disk = disk.after_crash();
-        disk.corrupt(FILE, |bytes| bytes[..512].copy_from_slice(&sectors[12 - age]));
-        let machine = open(&disk).unwrap().machine;
-        let mut stream = machine.values().file().stream().unwrap();
-        while stream.next_chunk(1 << 20).unwrap().is_some() {}
-        detected += usize::from(machine.applied().index == 0);
+fn missing_segment_is_repaired_and_only_one_corrupt_file_is_kept() {
+    let disk = member(true);
+    for path in [None, Some(MANIFEST.to_owned()), None] {
+        disk.disk().remove(&path.unwrap_or_else(|| segments(&disk).remove(0))).unwrap();
+        assert!(open(&disk).unwrap().awaited_snapshot.is_some());
+        assert_eq!(repair_with(&disk, LAST - 1), Some(true));
+        assert_eq!(open(&disk).unwrap().machine.applied().index, LAST - 1);
+
+        let files = disk.files(crate::cleaner::DIR);
+        assert!(files.len() <= 4, "{files:?}");
+        disk.disk().remove(repair::FILE).unwrap();
     }
-    assert!(detected > 0);
+}
+
+#[test]
+fn outdated_header_is_harmless() {
+    let disk = MemoryDisk::new();
+    let mut store = applied_up_to(&disk, 1);
+    log_entries(&mut store, 10);
+    let header = disk.bytes(MANIFEST)[..512].to_vec();
+    for _ in 0..3 {
+        apply(
+            &mut store.machine,
+            Command::Put(PutRequest { key: "key".into(), ..Default::default() }),
+        )
+        .unwrap();
+        assert!(flush(&mut store.machine));
+    }
+
+    let disk = disk.after_crash();
+    disk.corrupt(MANIFEST, |bytes| bytes[..512].copy_from_slice(&header));
+    assert_eq!(open(&disk).unwrap().machine.applied().index, 4);
 }
 
 #[test]
@@ -242,14 +247,16 @@ fn wal_repair_drops_no_entry_that_a_corrupt_data_file_should_cover() {
     let segments = disk.files("log");
     disk.corrupt(&segments[0], |bytes| bytes[1_500] ^= 1);
     let open_repaired = |disk: &MemoryDisk| {
-        let open = |dirs| etcd_storage::open_keyspace(dirs, SMALL, SMALL_CACHES);
+        let open = |dirs| etcd_storage::open_keyspace(dirs, SMALL, SMALL_DATA);
         etcd_storage::with_wal_repair(&disk.disk().into(), Duration::ZERO, open).map(drop)
     };
     open_repaired(&disk.copy()).expect("an intact data file covers the entry");
-    disk.corrupt(FILE, |bytes| {
-        let value = bytes.windows(11).position(|window| window == b"<value 300>").unwrap();
-        bytes[value] ^= 1;
-    });
+    for path in crate::cleaner::segments(&disk) {
+        disk.corrupt(&path, |bytes| {
+            let value = bytes.windows(11).position(|window| window == b"<value 300>");
+            value.into_iter().for_each(|value| bytes[value] ^= 1);
+        });
+    }
     assert!(open_repaired(&disk).is_err());
     assert_eq!(disk.files("log"), segments);
 }

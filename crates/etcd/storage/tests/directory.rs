@@ -4,7 +4,7 @@ use crate::memory::MemoryDisk;
 use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, HardState, Position, Rng};
-use etcd_storage::{DataFileCacheSizes, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace};
+use etcd_storage::{DataFileOptions, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace};
 use journal::Journal;
 
 const HARD_STATE: HardState = HardState { epoch: 1, current: 0, vote: None, committed: 0 };
@@ -18,18 +18,13 @@ fn entry(index: u64) -> Entry {
 }
 
 fn open(disk: &MemoryDisk) -> Result<OpenOutcome, OpenError> {
-    open_keyspace(disk.disk(), SMALL, DataFileCacheSizes::default())
+    open_keyspace(disk.disk(), SMALL, DataFileOptions::default())
 }
 
 fn member(disk: &MemoryDisk) -> OpenedMemberDir {
     let Ok(OpenOutcome::Blank(blank)) = open(disk) else { panic!("expected a blank directory") };
     blank
-        .create_keyspace(
-            IDENTITY,
-            HARD_STATE,
-            vec![entry(1), entry(2)],
-            DataFileCacheSizes::default(),
-        )
+        .create_keyspace(IDENTITY, HARD_STATE, vec![entry(1), entry(2)], DataFileOptions::default())
         .unwrap()
 }
 
@@ -124,8 +119,8 @@ fn corrupt_or_newer_marker_is_rejected() {
         );
         disk.corrupt("quorate", |bytes| bytes[byte] ^= 1);
     }
-    disk.put("quorate", b"quorate data folder, format 4\nwho knows\n");
-    assert!(matches!(open_error(&disk), OpenError::Version { found: 4, supported: 3, .. }));
+    disk.put("quorate", b"quorate data folder, format 5\nwho knows\n");
+    assert!(matches!(open_error(&disk), OpenError::Version { found: 5, supported: 4, .. }));
 }
 
 #[test]

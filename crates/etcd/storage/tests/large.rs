@@ -9,7 +9,7 @@ use crate::keys::apply;
 use crate::workload::IDENTITY;
 use bytes::Bytes;
 use consensus::{HardState, StateMachine};
-use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, open_keyspace};
+use etcd_storage::{DataFileOptions, Machine, OpenOutcome, open_keyspace};
 use keyspace::{Command, DeleteRangeRequest, KeyspaceResponse, PutRequest, Query, RangeRequest};
 use std::time::Instant;
 use storage::{Disk, LogOptions};
@@ -43,12 +43,12 @@ fn flush(machine: &mut Machine) {
 fn large_queries_and_commands() {
     let dir = std::env::temp_dir().join(format!("quorate-large-{}", std::process::id()));
     let Ok(OpenOutcome::Blank(blank)) =
-        open_keyspace(Disk::real(&dir), LogOptions::default(), DataFileCacheSizes::default())
+        open_keyspace(Disk::real(&dir), LogOptions::default(), DataFileOptions::default())
     else {
         panic!("expected a blank directory")
     };
     let mut store = blank
-        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileOptions::default())
         .unwrap();
     let machine = &mut store.machine;
     for number in 0..KEYS {

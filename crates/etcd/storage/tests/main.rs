@@ -1,14 +1,16 @@
 //! Tests of etcd's data directory and data file.
 
+mod cleaner;
 mod data;
 mod data_repair;
 mod dir_ids;
 mod directory;
 mod large;
-mod packing;
+mod migration;
+mod reads;
 mod real_disk;
-mod release;
 mod scrub;
+mod survey;
 mod wal_directory;
 mod wal_directory_real_disk;
 

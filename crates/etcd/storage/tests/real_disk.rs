@@ -3,7 +3,7 @@
 use crate::workload::remove_compacted;
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, Ticket};
-use etcd_storage::{DataFileCacheSizes, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace};
+use etcd_storage::{DataFileOptions, OpenError, OpenOutcome, OpenedMemberDir, open_keyspace};
 use std::path::PathBuf;
 use storage::{Disk, DurablePosition, Identity, Log, LogOptions};
 
@@ -43,7 +43,7 @@ fn write(log: &mut Log, indexes: std::ops::RangeInclusive<u64>) {
 }
 
 fn open(disk: Disk) -> Result<OpenOutcome, OpenError> {
-    open_keyspace(disk, OPTIONS, DataFileCacheSizes::default())
+    open_keyspace(disk, OPTIONS, DataFileOptions::default())
 }
 
 fn reopen(disk: Disk) -> OpenedMemberDir {
@@ -59,7 +59,7 @@ fn run_lifecycle(disk: impl Fn() -> Disk, loses_unsynced: bool) {
     let Ok(OpenOutcome::Blank(blank)) = open(disk()) else { panic!("expected a blank directory") };
     assert!(matches!(open(disk()), Err(OpenError::InUse { .. })));
     let mut store = blank
-        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileOptions::default())
         .unwrap();
     write(&mut store.log, 1..=200);
     store.log.sync().unwrap();

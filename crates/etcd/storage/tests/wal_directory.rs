@@ -5,7 +5,7 @@ use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, NodeId, Persist, Position, Rng, Ticket};
 use etcd_storage::{
-    ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir,
+    ConfiguredWalDir, DataFileOptions, MemberDirs, OpenError, OpenOutcome, OpenedMemberDir,
     open_keyspace,
 };
 use std::cell::Cell;
@@ -13,8 +13,8 @@ use std::io;
 use storage::FileSystem;
 use storage::{Disk, Identity};
 
-const CACHE_SIZES: DataFileCacheSizes =
-    DataFileCacheSizes { cache_bytes: 64 << 10, memory_bytes: 2_000 };
+const CACHE_SIZES: DataFileOptions =
+    DataFileOptions { segment_bytes_min: 4 << 10, memory_bytes: 2_000 };
 const HARD_STATE: HardState =
     HardState { epoch: 3, current: 0, vote: Some(NodeId(2)), committed: 0 };
 
@@ -141,6 +141,7 @@ fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
         "data",
         "data/log",
         "data/data",
+        "data/data/keyspace.data",
         "other",
         "other/log",
         "fast",
@@ -155,7 +156,7 @@ fn files(disk: &MemoryDisk) -> Vec<(String, Vec<u8>)> {
 
 /// Copies a directory, like `cp -a`.
 fn copy(from: &MemoryDisk, dir: &str, to: &MemoryDisk, name: &str) {
-    for subdir in ["", "/log", "/data"] {
+    for subdir in ["", "/log", "/data", "/data/keyspace.data"] {
         for path in from.files(&format!("{dir}{subdir}")) {
             to.put(&path.replacen(dir, name, 1), &from.bytes(&path));
         }
@@ -662,16 +663,4 @@ fn corruption_of_either_marker_is_detected() {
         }
     }
     check(&member(&disk, "data", Some("fast")), 1);
-}
-
-#[test]
-fn marker_stays_format_1_without_wal_dir() {
-    let disk = MemoryDisk::new();
-    drop(bootstrap(&disk, "data", None).unwrap());
-    let marker = String::from_utf8(disk.bytes("data/quorate")).unwrap();
-    let Identity(identity) = IDENTITY;
-    let identity = u128::from_be_bytes(identity);
-    let prefix =
-        format!("quorate data folder, format 1\nidentity {identity:032x}\nstate member\nchecksum ");
-    assert!(marker.starts_with(&prefix) && marker.lines().count() == 4, "{marker}");
 }

@@ -5,7 +5,7 @@ use crate::workload::{IDENTITY, SMALL};
 use bytes::Bytes;
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::{
-    BlankDir, ConfiguredWalDir, DataFileCacheSizes, MemberDirs, OpenError, OpenOutcome,
+    BlankDir, ConfiguredWalDir, DataFileOptions, MemberDirs, OpenError, OpenOutcome,
     OpenedMemberDir, duplicate, duplicate_without_log, open_keyspace,
 };
 use keyspace::{Command, PutRequest};
@@ -29,7 +29,7 @@ fn open(root: &Path, separate_wal: bool) -> Result<OpenOutcome, OpenError> {
     open_keyspace(
         MemberDirs { data: Disk::real(&root.join("data")), log },
         SMALL,
-        DataFileCacheSizes::default(),
+        DataFileOptions::default(),
     )
 }
 
@@ -43,14 +43,14 @@ fn blank(root: &Path, separate_wal: bool) -> BlankDir {
 
 fn bootstrap(root: &Path, separate_wal: bool) -> OpenedMemberDir {
     blank(root, separate_wal)
-        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileCacheSizes::default())
+        .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileOptions::default())
         .unwrap()
 }
 
 /// Whether a working copy opens as an existing member.
 fn is_member(dirs: MemberDirs) -> bool {
     matches!(
-        open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap(),
+        open_keyspace(dirs, SMALL, DataFileOptions::default()).unwrap(),
         OpenOutcome::Member(_)
     )
 }
@@ -81,12 +81,7 @@ fn bootstrap_does_not_write_to_replaced_dir() {
         fs::rename(&dir, root.path().join("beneath")).unwrap();
         fs::create_dir(&dir).unwrap();
         let error = waiting
-            .create_keyspace(
-                IDENTITY,
-                HardState::default(),
-                Vec::new(),
-                DataFileCacheSizes::default(),
-            )
+            .create_keyspace(IDENTITY, HardState::default(), Vec::new(), DataFileOptions::default())
             .map(|_| ())
             .unwrap_err();
         assert!(
@@ -155,7 +150,7 @@ fn copy_without_wal_ends_at_applied_position() {
     assert!(matches!(duplicate(&data, &[], &first), Err(OpenError::WalCopyMissing { .. })));
     let dirs = duplicate_without_log(&data, &second).unwrap();
     let OpenOutcome::Member(store) =
-        open_keyspace(dirs, SMALL, DataFileCacheSizes::default()).unwrap()
+        open_keyspace(dirs, SMALL, DataFileOptions::default()).unwrap()
     else {
         panic!("expected an existing member")
     };

@@ -159,6 +159,7 @@ impl KnownError {
             KeyspaceError::MemberNotFound => KnownError::MemberNotFound,
             KeyspaceError::MemberNotLearner => KnownError::MemberNotLearner,
             KeyspaceError::TooManyLearners => KnownError::TooManyLearners,
+            KeyspaceError::Unreadable => KnownError::Stopped,
             KeyspaceError::Auth(error) => return KnownError::from_text(&error.to_string()),
             KeyspaceError::Unsupported(_) => return None,
         })

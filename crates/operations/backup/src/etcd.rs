@@ -6,7 +6,7 @@ use archive::{Loader, Machine, ProductError, Restored, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, HardState, StateMachine};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+use etcd_storage::{CleaningGoal, DataFileOptions, OpenOutcome, flush_and_clean, open_keyspace};
 use keyspace::{
     KeyValue, LOST_REVISIONS_MAX, Query, RangeCursor, RangeRequest, ValueStore,
     revision_after_restore,
@@ -36,7 +36,7 @@ impl Loader for EtcdLoader {
     ) -> Result<EtcdMachine, ProductError> {
         let _ = std::fs::remove_dir_all(&self.0);
         let disk = Layout::current(&self.0).disk(Disk::real);
-        let sizes = DataFileCacheSizes::default();
+        let sizes = DataFileOptions::default();
         let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes)? else {
             return Err(format!("cannot empty {}", self.0.display()).into());
         };
@@ -79,24 +79,17 @@ impl EtcdMachine {
     }
 
     pub(crate) fn next_chunk(&self, cursor: &mut RangeCursor) -> Result<Vec<KeyValue>> {
-        let view = self.0.read_view();
-        let chunk = view.next_chunk(cursor, CHUNK_BYTES)?;
-        if view.is_intact() {
-            Ok(chunk)
-        } else {
-            Err(anyhow!("cannot read the temporary data file; check the disk of TMPDIR"))
-        }
+        self.0.read_view().next_chunk(cursor, CHUNK_BYTES).map_err(|error| match error {
+            keyspace::KeyspaceError::Unreadable => {
+                anyhow!("cannot read the temporary data file; check the disk of TMPDIR")
+            }
+            error => error.into(),
+        })
     }
 
     fn flush(&mut self) -> Result<()> {
         while self.0.sweep(STEP_BUDGET) {}
-        let batch = self.0.flush();
-        self.0.values().file().write(&batch).map_err(Error::msg)?;
-        self.0.flushed();
-        match self.0.values_mut().take_error() {
-            Some(error) => Err(Error::msg(error)),
-            None => Ok(()),
-        }
+        flush_and_clean(&mut self.0, CleaningGoal::Sparse).map(drop).map_err(Error::msg)
     }
 }
 
@@ -125,9 +118,7 @@ impl Machine for EtcdMachine {
             return Ok(None);
         }
         let mut state = self.0.begin_hash(0)?;
-        let view = self.0.read_view();
-        let hash =
-            std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
+        let hash = self.0.read_view().hash_step(&mut state, usize::MAX)?;
         self.0.end_hash(state);
         Ok(hash.map(|hash| hash.hash.into()))
     }

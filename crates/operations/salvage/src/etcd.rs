@@ -39,7 +39,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
         Url::parse(url).map_err(|error| anyhow!("--initial-advertise-peer-urls: {error}"))
     };
     let peer_urls = args.initial_advertise_peer_urls.iter().map(parse).collect::<Result<_>>()?;
-    let (mut dirs, mut log, mut report) = survey(&args.source)?;
+    let (dirs, mut log, mut report) = survey(&args.source)?;
     let set_aside = LogSurvey::set_aside_entries(&dirs.log, dirs.identity)?;
     if let Some(lost) = log.lost {
         let end = log.entries.last().map(|entry| entry.position);
@@ -55,7 +55,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     }
     let scratch = Disk::real(&output.scratch());
     let history = History::recover(
-        dirs.set_aside.iter_mut().chain(&mut dirs.data_file).collect(),
+        dirs.set_aside.iter().chain(&dirs.data_file).collect(),
         &log,
         &set_aside,
         &scratch,
@@ -84,25 +84,27 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
 }
 
 fn survey(args: &VerifyArgs) -> Result<(SurveyedDirs, LogSurvey, Report)> {
-    let mut dirs = open(args)?;
+    let dirs = open(args)?;
     let log = LogSurvey::read(&dirs.log, dirs.identity)?;
     let mut damage = [&dirs.damage[..], &log.damage].concat();
-    damage.extend(dirs.data_file.as_mut().and_then(|file| file.verify()));
+    if let Some(file) = &dirs.data_file {
+        damage.extend(file.verify()?);
+    }
     let mut report_log = |detail| {
         damage.push(Damage { component: Component::Log, file: dirs.log.describe("log"), detail })
     };
     if log.lost.is_some() {
         report_log("an unfinished repair has dropped entries".to_owned());
     }
-    if let Some(commit) = dirs.data_file.as_mut().and_then(|file| file.last_commit())
-        && let Some(applied) = commit.head.map(|head| head.applied.index)
+    if let Some(file) = dirs.data_file.as_ref().filter(|file| !file.is_outdated)
+        && let Some(applied) = file.head.as_ref().map(|head| head.applied.index)
     {
         let first = log.entries.first().map_or(log.last + 1, |entry| entry.position.index);
         if first > applied + 1 {
             report_log(format!(
                 "the WAL starts at index {first}, but the data file ends at index {applied}"
             ));
-        } else if log.last < applied && !commit.is_received {
+        } else if log.last < applied && !file.is_received {
             report_log(format!(
                 "the WAL ends at index {}, before the data file's index {applied}",
                 log.last

@@ -130,7 +130,7 @@ fn log_condemns_only_unusable_data() {
         start_other_cluster(nodes, 2);
         assert_eq!(trial_run(nodes, 3), Some(OTHER_CLUSTER));
 
-        nodes.ok(3, "tr '\\0' x < $DATA/member/snap/db > corrupt; mv corrupt $DATA/member/snap/db");
+        nodes.ok(3, "tr '\\0' x < $DATA/member/snap/db/manifest > corrupt; mv corrupt $DATA/member/snap/db/manifest");
         assert_eq!(
             trial_run(nodes, 3),
             Some(OTHER_CLUSTER),

@@ -61,8 +61,9 @@ impl Overlay {
         if !state.loaded_dirs.contains(dir) {
             for name in self.real.list(dir)? {
                 let path = if dir.is_empty() { name } else { format!("{dir}/{name}") };
-                // This skips directories, which cannot be opened.
-                if let Ok(real) = self.real.open(&path) {
+                if self.real.list(&path).is_err()
+                    && let Ok(real) = self.real.open(&path)
+                {
                     let contents = Contents::new(Some(real), path.clone())?;
                     state.files.insert(path, Arc::new(Mutex::new(contents)));
                 }
@@ -121,7 +122,9 @@ impl FileSystem for Overlay {
         let name = |path: &String| path.rsplit('/').next().unwrap_or(path).to_owned();
         let mut names: SmallSet<String> = state.files.keys().filter(in_dir).map(name).collect();
         // Subdirectories bypass the overlay.
-        for name in self.real.list(dir)? {
+        for name in
+            super::list_dir(&self.real, dir).map_err(|error| error.source)?.unwrap_or_default()
+        {
             let path = if dir.is_empty() { name.clone() } else { format!("{dir}/{name}") };
             if name != SCRATCH_DIR && self.real.list(&path).is_ok() {
                 names.insert(name);
@@ -147,7 +150,13 @@ impl FileSystem for Overlay {
     }
 
     fn create_dir(&self, path: &str) -> io::Result<()> {
-        if self.persists { self.real.create_dir(path) } else { Ok(()) }
+        if self.persists {
+            return self.real.create_dir(path);
+        }
+        if self.real.list(path).is_err() {
+            self.state().loaded_dirs.insert(path.to_owned());
+        }
+        Ok(())
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {

@@ -263,22 +263,6 @@ impl DiskFile for File {
         let _ = rustix::fs::fadvise(self, start, length, rustix::fs::Advice::DontNeed);
     }
 
-    #[cfg(target_os = "linux")]
-    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
-        use rustix::fs::{FallocateFlags, fallocate};
-        Ok(fallocate(
-            self,
-            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-            range.start,
-            range.end - range.start,
-        )?)
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn punch_hole(&self, _: Range<u64>) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
     fn next_data_range(&self, offset: u64) -> io::Result<Range<u64>> {
         // Seeking is safe because all reads and writes are positional.
         match seek(self, SeekFrom::Data(offset)) {

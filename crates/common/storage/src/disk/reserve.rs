@@ -360,10 +360,6 @@ impl DiskFile for Protected<File> {
     fn evict(&self, range: Range<u64>) {
         self.inner.evict(range);
     }
-
-    fn punch_hole(&self, range: Range<u64>) -> io::Result<()> {
-        self.reserve.retry(|| self.inner.punch_hole(range.clone()))
-    }
 }
 
 #[cfg(all(test, target_os = "linux"))]

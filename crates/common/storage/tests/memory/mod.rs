@@ -209,6 +209,7 @@ impl MemoryDisk {
         state.names.insert(path.to_owned(), file);
         state.durable_names.insert(path.to_owned(), file);
         state.dirs.insert(parent_dir(path).to_owned());
+        state.dirs.extend(path.match_indices('/').map(|(slash, _)| path[..slash].to_owned()));
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

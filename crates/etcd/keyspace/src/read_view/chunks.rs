@@ -11,14 +11,14 @@ use crate::value_length::ValueLength;
 use crate::view::{expect_put, has_filters};
 use crate::{
     DeferredResponse, KeyList, KeyRange, KeyValue, KeyspaceError, KeyspaceResponse, OpResult,
-    Query, RangeRequest, RangeResult, ReadValues, Revision, TxnResult,
+    Query, RangeRequest, RangeResult, ReadError, ReadValues, Revision, TxnResult,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// Number of keys measured per batch. Their values are read in revision order, so each file page is
-/// read once per batch.
+/// Number of keys measured per batch. Their values are read in revision order, so that neighbors
+/// share a read.
 const MEASURE_BATCH_SIZE: usize = 1 << 17;
 
 /// Approximate number of keys that one step of [`ReadView::count_deferred`] visits.
@@ -200,7 +200,7 @@ impl<V: ReadValues> ReadView<V> {
             (RemainingKeys::Unsorted(Box::new(request.clone()), count), count_matching())
         } else {
             sorted_keys = count as usize;
-            self.sort(request, upto, count)
+            self.sort(request, upto, count)?
         };
 
         let remaining = request.effective_limit().unwrap_or(usize::MAX).min(matching);
@@ -235,14 +235,19 @@ impl<V: ReadValues> ReadView<V> {
     }
 
     /// Sorts and filters a range of `count` keys. Also returns the number of matching keys.
-    fn sort(&self, request: &RangeRequest, upto: Revision, count: i64) -> (RemainingKeys, usize) {
+    fn sort(
+        &self,
+        request: &RangeRequest,
+        upto: Revision,
+        count: i64,
+    ) -> Result<(RemainingKeys, usize), ReadError> {
         if ListedKeys::suits(request, count as usize) {
-            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto);
-            return (RemainingKeys::Listed(keys), matching);
+            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto)?;
+            return Ok((RemainingKeys::Listed(keys), matching));
         }
         let runs = MergedRuns::new(&self.index, request, upto, V::maybe_yield);
         let matching = runs.matching();
-        (RemainingKeys::Merged(runs), matching)
+        Ok((RemainingKeys::Merged(runs), matching))
     }
 
     /// Whether this view contains the cursor's revision.
@@ -274,12 +279,12 @@ impl<V: ReadValues> ReadView<V> {
             self.advance(cursor, &mut |key, history, key_rev| {
                 let kv = match history.lease_at(key_rev) {
                     Some(lease) if keys_only => key_rev.without_value(key, lease),
-                    _ => expect_put(key_rev.at, read(key_rev.at)),
+                    _ => expect_put(key_rev.at, read(key_rev.at)?),
                 };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
                 // A fetched key shares its allocation with the value and would keep it alive.
                 chunk.push(if keys_only { key_rev.without_value(key, kv.lease) } else { kv });
-                size < bytes
+                Ok(size < bytes)
             })?;
         }
         Ok(chunk)
@@ -305,18 +310,16 @@ impl<V: ReadValues> ReadView<V> {
                 None => to_fetch.push((key_rev.at, length)),
             }
             keys += 1;
-            keys < MEASURE_BATCH_SIZE
+            Ok(keys < MEASURE_BATCH_SIZE)
         })?;
         to_fetch.sort_unstable_by(|(one, _), (other, _)| {
             V::maybe_yield();
             one.cmp(other)
         });
         for (at, length) in to_fetch {
-            let mut kv = expect_put(at, read(at));
+            let mut kv = expect_put(at, read(at)?);
             let bytes = core::mem::take(&mut kv.value).len();
-            if let Some(length) = length
-                && self.values.is_intact()
-            {
+            if let Some(length) = length {
                 length.set(bytes);
             }
             measure(kv, if keys_only { 0 } else { bytes });
@@ -328,12 +331,12 @@ impl<V: ReadValues> ReadView<V> {
     fn advance<'a>(
         &'a self,
         cursor: &mut RangeCursor,
-        visit: &mut dyn FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> bool,
+        visit: &mut impl FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> Result<bool, ReadError>,
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
         if let RemainingKeys::Unsorted(request, count) = &cursor.keys {
-            cursor.keys = self.sort(request, upto, *count).0;
+            cursor.keys = self.sort(request, upto, *count)?.0;
         }
 
         let span;
@@ -353,7 +356,7 @@ impl<V: ReadValues> ReadView<V> {
             .filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, key_rev) in found.take(cursor.remaining) {
             cursor.remaining -= 1;
-            if !visit(key, history, key_rev) {
+            if !visit(key, history, key_rev)? {
                 if let Some(next) = resume_key {
                     *next = [&key[..], &[0]].concat().into();
                 }
@@ -386,11 +389,14 @@ mod tests {
     struct StepCounter;
 
     impl ReadValues for StepCounter {
-        fn get(&self, _: Revision) -> Option<KeyChange> {
-            None
+        fn get(&self, _: Revision) -> Result<KeyChange, ReadError> {
+            Err(ReadError)
         }
 
-        fn scan(&self, _: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+        fn scan(
+            &self,
+            _: Revision,
+        ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
             core::iter::empty()
         }
 

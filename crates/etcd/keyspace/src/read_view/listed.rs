@@ -1,12 +1,12 @@
 //! The unread keys of a range that is sorted by value, or is sorted or filtered and returns few
 //! keys.
 
-use super::value_order::{RUN_BYTES, sorted_by_value};
+use super::value_order::{RUN_BYTES, ValueOrder};
 use crate::history::KeyHistory;
 use crate::index::Index;
 use crate::sorted::sorted_batch;
-use crate::view::BorrowedKeyspaceView;
-use crate::{RangeRequest, ReadValues, Revision, SortOrder, SortTarget};
+use crate::view::{BorrowedKeyspaceView, expect_put};
+use crate::{RangeRequest, ReadError, ReadValues, Revision, SortOrder, SortTarget};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -37,7 +37,7 @@ impl ListedKeys {
         view: &BorrowedKeyspaceView<'_, V>,
         request: &RangeRequest,
         upto: Revision,
-    ) -> (Self, usize) {
+    ) -> Result<(Self, usize), ReadError> {
         let limit = request.effective_limit().unwrap_or(usize::MAX);
         if request.sort_target != SortTarget::Value {
             let found = sorted_batch(view.index, request, upto, limit, V::maybe_yield);
@@ -47,28 +47,26 @@ impl ListedKeys {
                 .inspect(|_| V::maybe_yield())
                 .map(|(_, (key, _))| key.clone())
                 .collect();
-            return (ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.matching);
+            return Ok((ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.matching));
         }
 
         let found = sorted_batch(view.index, request, upto, usize::MAX, V::maybe_yield).keys;
+        let mut read = view.values.reader();
         let value = |position: usize| {
             V::maybe_yield();
             let (_, (_, history)) = found[position];
-            view.fetch(history.get_upto(upto).expect("key exists at this revision")).value
+            let at = history.get_upto(upto).expect("key exists at this revision").at;
+            Ok(expect_put(at, read(at)?).value)
         };
-        let order = sorted_by_value(
-            found.len(),
-            &value,
-            request.sort_order == SortOrder::Descend,
-            RUN_BYTES,
-            V::maybe_yield,
-        );
-        let keys = order
-            .take(limit)
-            .map(|position| found[position])
-            .map(|(_, (key, _))| key.clone())
-            .collect();
-        (ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.len())
+        let order = ValueOrder {
+            is_descending: request.sort_order == SortOrder::Descend,
+            run_bytes: RUN_BYTES,
+            maybe_yield: V::maybe_yield,
+        };
+        let positions = order.sort(found.len(), limit, value)?;
+        let keys =
+            positions.into_iter().map(|position| found[position]).map(|(_, (key, _))| key.clone());
+        Ok((ListedKeys { keys: Arc::new(keys.collect()), consumed: 0 }, found.len()))
     }
 
     /// Consumes keys in response order. A later call continues after the last key returned.

@@ -3,9 +3,8 @@
 
 use super::ReadView;
 use crate::{
-    KeyChange, KeyRange, KeyValue, KeyspaceResult, Op, Query, RangeRequest, ReadValues, Revision,
+    KeyChange, KeyRange, KeyspaceResult, Op, Query, RangeRequest, ReadError, ReadValues, Revision,
 };
-use alloc::vec::Vec;
 use core::cell::Cell;
 
 /// Limits of a quick read: values fetched, keys visited, and index leaves visited for counting.
@@ -16,8 +15,7 @@ const QUICK_LEAVES: usize = 64;
 /// quick.
 const QUICK_BYTES: u64 = 256 << 10;
 
-/// Fetches values up to [`QUICK_BYTES`]. After that it returns empty ones, and the result must be
-/// discarded.
+/// Fetches values up to [`QUICK_BYTES`]. After that, its reads fail.
 struct LimitedValues<'a, V> {
     values: &'a V,
     bytes: Cell<u64>,
@@ -99,25 +97,31 @@ impl<V: ReadValues> ReadView<V> {
 }
 
 impl<V: ReadValues> ReadValues for LimitedValues<'_, V> {
-    fn get(&self, at: Revision) -> Option<KeyChange> {
+    fn get(&self, at: Revision) -> Result<KeyChange, ReadError> {
         self.within_limit(|| self.values.get(at))
     }
 
-    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
+    fn reader(&self) -> impl FnMut(Revision) -> Result<KeyChange, ReadError> {
         let mut read = self.values.reader();
-        revisions.iter().map(|&at| self.within_limit(|| read(at))).collect()
+        move |at| self.within_limit(|| read(at))
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
         self.values.scan(from)
     }
 }
 
 impl<V> LimitedValues<'_, V> {
-    fn within_limit(&self, get: impl FnOnce() -> Option<KeyChange>) -> Option<KeyChange> {
+    fn within_limit(
+        &self,
+        get: impl FnOnce() -> Result<KeyChange, ReadError>,
+    ) -> Result<KeyChange, ReadError> {
         if self.bytes.get() >= QUICK_BYTES {
             self.is_over_limit.set(true);
-            return Some(KeyChange::Put(KeyValue::default()));
+            return Err(ReadError);
         }
         get().inspect(|change| self.bytes.update(|bytes| bytes + change.bytes()))
     }

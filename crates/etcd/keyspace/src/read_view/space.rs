@@ -2,13 +2,11 @@
 //! long scan pins no old data.
 
 use super::ReadView;
-use crate::{KeyChange, KeyRange, ReadValues, Revision};
+use crate::row::{DELETION_OVERHEAD_BYTES, PUT_OVERHEAD_BYTES};
+use crate::view::expect_put;
+use crate::{KeyRange, ReadError, ReadValues, Revision};
 use bytes::Bytes;
 
-/// Bytes that the quota counts for a put and for a deletion, besides the key and value
-/// (`row::change_frame_bytes`).
-const PUT_OVERHEAD_BYTES: usize = 53;
-const DELETION_OVERHEAD_BYTES: usize = 25;
 /// Budget for reading a value: a fixed cost, and one unit for each block of bytes.
 const READ_COST: usize = 8;
 const READ_BLOCK_BYTES: usize = 512;
@@ -40,7 +38,7 @@ impl<V: ReadValues> ReadView<V> {
         cursor: &mut SpaceCursor,
         mut budget: usize,
         visit: &mut dyn FnMut(&[u8], u64, bool),
-    ) -> bool {
+    ) -> Result<bool, ReadError> {
         let (first_key, first_change) = cursor.next.clone();
         let mut read = self.values.reader();
         for (key, history) in self
@@ -56,7 +54,7 @@ impl<V: ReadValues> ReadView<V> {
             }) {
                 if budget == 0 {
                     cursor.next = (key.clone(), change.at);
-                    return true;
+                    return Ok(true);
                 }
                 budget -= 1;
                 V::maybe_yield();
@@ -68,10 +66,7 @@ impl<V: ReadValues> ReadView<V> {
                     _ if change.is_deletion() => DELETION_OVERHEAD_BYTES,
                     Some(length) => PUT_OVERHEAD_BYTES + length,
                     None => {
-                        let Some(KeyChange::Put(kv)) = read(change.at) else { continue };
-                        if !self.is_intact() {
-                            continue;
-                        }
+                        let kv = expect_put(change.at, read(change.at)?);
                         if let Some(cached) = cached {
                             cached.set(kv.value.len());
                         }
@@ -83,6 +78,6 @@ impl<V: ReadValues> ReadView<V> {
                 visit(key, (key.len() + bytes) as u64, current == Some(change));
             }
         }
-        false
+        Ok(false)
     }
 }

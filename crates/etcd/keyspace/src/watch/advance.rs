@@ -3,7 +3,7 @@
 use super::WatchDispatcher;
 use super::collect::{Collector, build_event};
 use super::watcher::SyncState;
-use crate::{KeyChange, Keyspace, Revision, ValueStore};
+use crate::{KeyChange, Keyspace, ReadError, Revision, ValueStore};
 use alloc::vec::Vec;
 use consensus::Instant;
 
@@ -17,7 +17,10 @@ impl WatchDispatcher {
             // An unswept compaction has removed no new changes, but a keyspace restored from a
             // snapshot is already swept.
             if keyspace.values.is_in_memory(from) && keyspace.has_history_since(from) {
-                self.deliver_new_changes(keyspace, from);
+                // No watcher may be told that it has progressed beyond an unreadable revision.
+                if let Err(unread) = self.deliver_new_changes(keyspace, from) {
+                    self.mark_all_unsynced(unread);
+                }
             } else {
                 self.mark_all_unsynced(from);
             }
@@ -25,30 +28,42 @@ impl WatchDispatcher {
         self.notify_progress(now);
     }
 
-    /// As in etcd, a synced watcher gets one response per revision. Clients rely on this.
-    fn deliver_new_changes<V: ValueStore>(&mut self, keyspace: &Keyspace<V>, from: i64) {
+    /// As in etcd, a synced watcher gets one response per revision. Clients rely on this. If a read
+    /// fails, returns the first revision that was not delivered.
+    fn deliver_new_changes<V: ValueStore>(
+        &mut self,
+        keyspace: &Keyspace<V>,
+        from: i64,
+    ) -> Result<(), i64> {
         let view = keyspace.view();
         let mut read_previous = keyspace.values.reader();
-        let mut changes = keyspace.values.scan(Revision::new(from, 0)).peekable();
         let mut groups = Vec::new();
-        // Changes beyond the head belong to a partially applied command.
-        while let Some(revision) = changes.peek().map(|(at, _)| at.main)
-            && revision <= self.head
-        {
-            let mut collector = Collector::new(self.revision_bytes_max());
-            while let Some((at, change)) = changes.next_if(|(at, _)| at.main == revision) {
-                let is_deletion = matches!(change, KeyChange::Delete { .. });
-                groups.clear();
-                self.index.groups_of(change.key(), &mut groups);
-                groups.retain(|&group| self.groups[group].selector.passes_filters(is_deletion));
-                if !groups.is_empty() {
-                    let prev_kv = groups.iter().any(|&group| self.groups[group].selector.prev_kv);
-                    let build = || build_event(&view, &mut read_previous, at, change, prev_kv);
-                    collector.push(at, &groups, build);
-                }
+        let mut revision = from;
+        let mut collector = Collector::new(self.revision_bytes_max());
+        for change in keyspace.values.scan(Revision::new(from, 0)) {
+            let (at, change) = change.map_err(|ReadError| revision)?;
+            // Changes beyond the head belong to a partially applied command.
+            if at.main > self.head {
+                break;
             }
-            self.deliver_revision(collector, revision, keyspace.compacted);
+            if at.main != revision {
+                self.deliver_revision(collector, revision, keyspace.compacted);
+                revision = at.main;
+                collector = Collector::new(self.revision_bytes_max());
+            }
+
+            let is_deletion = matches!(change, KeyChange::Delete { .. });
+            groups.clear();
+            self.index.groups_of(change.key(), &mut groups);
+            groups.retain(|&group| self.groups[group].selector.passes_filters(is_deletion));
+            if !groups.is_empty() {
+                let prev_kv = groups.iter().any(|&group| self.groups[group].selector.prev_kv);
+                let build = || build_event(&view, &mut read_previous, at, change, prev_kv);
+                collector.push(at, &groups, build).map_err(|ReadError| revision)?;
+            }
         }
+        self.deliver_revision(collector, revision, keyspace.compacted);
+        Ok(())
     }
 
     fn deliver_revision(&mut self, collector: Collector, revision: i64, compacted: i64) {

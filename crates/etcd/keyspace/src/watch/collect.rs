@@ -2,7 +2,7 @@
 
 use super::response::WatchEvent;
 use crate::view::{BorrowedKeyspaceView, expect_put};
-use crate::{KeyChange, Revision};
+use crate::{KeyChange, ReadError, Revision};
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -47,8 +47,8 @@ impl Collector {
         &mut self,
         at: Revision,
         recipients: &[u32],
-        build: impl FnOnce() -> WatchEvent,
-    ) {
+        build: impl FnOnce() -> Result<WatchEvent, ReadError>,
+    ) -> Result<(), ReadError> {
         if at.main != self.revision {
             assert!(!self.is_large, "{at} follows the large revision {}", self.revision);
             self.revision = at.main;
@@ -58,10 +58,10 @@ impl Collector {
             for &recipient in recipients {
                 self.lists.entry(recipient).or_default().large_revision = Some(at.main);
             }
-            return;
+            return Ok(());
         }
 
-        let event = Arc::new(build());
+        let event = Arc::new(build()?);
         let bytes = event.memory_bytes() + recipients.len() * size_of::<Arc<WatchEvent>>();
         self.revision_bytes += bytes;
         self.bytes += bytes;
@@ -71,6 +71,7 @@ impl Collector {
         if self.revision_bytes > self.revision_bytes_max {
             self.drop_revision();
         }
+        Ok(())
     }
 
     /// Replaces the events of the current revision by a note that it is large.
@@ -104,15 +105,18 @@ impl Collector {
 /// compacted. Matches the `prev_kv` lookup in etcd's sendLoop.
 pub(super) fn build_event<V>(
     view: &BorrowedKeyspaceView<'_, V>,
-    read: &mut impl FnMut(Revision) -> Option<KeyChange>,
+    read: &mut impl FnMut(Revision) -> Result<KeyChange, ReadError>,
     at: Revision,
     change: KeyChange,
     wants_prev_kv: bool,
-) -> WatchEvent {
+) -> Result<WatchEvent, ReadError> {
     let is_creation = matches!(&change, KeyChange::Put(kv) if kv.create_revision == at.main);
     let previous = (wants_prev_kv && !is_creation && at.main > view.compacted)
         .then(|| view.index.history(change.key())?.get(at.main - 1))
         .flatten();
-    let prev_kv = previous.map(|key_rev| expect_put(key_rev.at, read(key_rev.at)));
-    WatchEvent { revision: at, change, prev_kv }
+    let prev_kv = match previous {
+        Some(key_rev) => Some(expect_put(key_rev.at, read(key_rev.at)?)),
+        None => None,
+    };
+    Ok(WatchEvent { revision: at, change, prev_kv })
 }

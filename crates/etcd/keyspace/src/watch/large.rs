@@ -3,11 +3,10 @@
 //! stream reads the events as its client takes them.
 
 use super::collect::build_event;
-use super::page::expect_change;
 use super::response::WatchEvent;
 use super::selector::Selector;
 use super::walk::{NARROW_KEYS_MAX, walk};
-use crate::{KeyChange, KeyspaceError, ReadValues, ReadView, Revision};
+use crate::{KeyChange, KeyspaceError, ReadError, ReadValues, ReadView, Revision};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -46,22 +45,26 @@ impl LargeRevision {
         view.revision_to_read(from.main)?;
         view.revision_to_read(from.main - i64::from(self.prev_kv))?;
 
-        let changes: Box<dyn Iterator<Item = (Revision, KeyChange)>> =
+        let changes: Box<dyn Iterator<Item = Result<(Revision, KeyChange), ReadError>>> =
             match walk(view.index, &self.selector, from, from.main, NARROW_KEYS_MAX) {
                 Some(revisions) => {
                     let mut read = view.values.reader();
-                    Box::new(revisions.map(move |at| (at, expect_change(at, read(at)))))
+                    Box::new(revisions.map(move |at| Ok((at, read(at)?))))
                 }
-                None => Box::new(view.values.scan(from).take_while(|(at, _)| at.main == from.main)),
+                None => Box::new(view.values.scan(from)),
             };
 
         let mut read_previous = view.values.reader();
         let mut events = Vec::new();
         let mut read_bytes = 0;
         self.next = None;
-        for (at, change) in changes {
+        for change in changes {
+            let (at, change) = change?;
+            if at.main != from.main {
+                break;
+            }
             if self.selector.selects(&change) {
-                let event = build_event(&view, &mut read_previous, at, change, self.prev_kv);
+                let event = build_event(&view, &mut read_previous, at, change, self.prev_kv)?;
                 read_bytes += event.memory_bytes();
                 events.push(Arc::new(event));
             } else {

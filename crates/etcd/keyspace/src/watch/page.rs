@@ -14,7 +14,7 @@ use super::collect::{Collected, Collector, build_event};
 use super::selector::Selector;
 use super::walk::{NARROW_KEYS_MAX, ReadMethod, walk};
 use crate::view::BorrowedKeyspaceView;
-use crate::{KeyChange, ReadValues, ReadView, Revision, ValueStore};
+use crate::{ReadError, ReadValues, ReadView, Revision, ValueStore};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -55,8 +55,8 @@ pub(super) struct Part {
 }
 
 impl PageRequest {
-    /// Reads the page. If the view is not intact afterwards, its events must not be sent.
-    pub fn read<V: ReadValues>(&self, view: &ReadView<V>) -> Page {
+    /// Reads the page.
+    pub fn read<V: ReadValues>(&self, view: &ReadView<V>) -> Result<Page, ReadError> {
         self.read_from(&view.view())
     }
 
@@ -69,7 +69,10 @@ impl PageRequest {
         })
     }
 
-    pub(super) fn read_from<V: ReadValues>(&self, view: &BorrowedKeyspaceView<'_, V>) -> Page {
+    pub(super) fn read_from<V: ReadValues>(
+        &self,
+        view: &BorrowedKeyspaceView<'_, V>,
+    ) -> Result<Page, ReadError> {
         let mut parts = Vec::new();
         let mut scanned = Vec::new();
         let mut bytes = 0;
@@ -78,15 +81,15 @@ impl PageRequest {
             let walked = (request.keys_max)
                 .and_then(|keys| walk(view.index, &request.selector, from, self.upto, keys));
             match walked {
-                Some(revisions) => parts.push(self.fetch(view, request, revisions, &mut bytes)),
+                Some(revisions) => parts.push(self.fetch(view, request, revisions, &mut bytes)?),
                 None => scanned.push(request),
             }
             if bytes >= self.page_bytes {
                 break;
             }
         }
-        parts.extend(self.scan(view, &scanned));
-        Page(parts)
+        parts.extend(self.scan(view, &scanned)?);
+        Ok(Page(parts))
     }
 
     /// Reads the changes that a walk has found, and adds their memory to `bytes`.
@@ -96,7 +99,7 @@ impl PageRequest {
         request: &PartRequest,
         revisions: impl Iterator<Item = Revision>,
         bytes: &mut usize,
-    ) -> Part {
+    ) -> Result<Part, ReadError> {
         // Each reader keeps its own position in the store.
         let mut read = view.values.reader();
         let mut read_previous = view.values.reader();
@@ -111,9 +114,8 @@ impl PageRequest {
                 break;
             }
             collector.push(at, &[0], || {
-                let change = expect_change(at, read(at));
-                build_event(view, &mut read_previous, at, change, request.selector.prev_kv)
-            });
+                build_event(view, &mut read_previous, at, read(at)?, request.selector.prev_kv)
+            })?;
             if collector.is_large() {
                 through = at.main;
                 break;
@@ -121,7 +123,7 @@ impl PageRequest {
         }
 
         *bytes += collector.bytes();
-        request.part(through, collector.finish().remove(&0), ReadMethod::Walked)
+        Ok(request.part(through, collector.finish().remove(&0), ReadMethod::Walked))
     }
 
     /// Reads the history from the lowest revision of `requests`, once for all of them.
@@ -129,11 +131,11 @@ impl PageRequest {
         &self,
         view: &BorrowedKeyspaceView<'_, V>,
         requests: &[&PartRequest],
-    ) -> Vec<Part> {
+    ) -> Result<Vec<Part>, ReadError> {
         let Some((rearmost, &&PartRequest { from, .. })) =
             (0..).zip(requests).min_by_key(|(_, request)| request.from)
         else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
 
         let mut read_previous = view.values.reader();
@@ -143,8 +145,11 @@ impl PageRequest {
         let mut last = None;
         // Bytes of the changes that the rearmost request does not select.
         let mut wasted_bytes = 0;
-        let changes = view.values.scan(Revision::new(from, 0));
-        for (at, change) in changes.take_while(|(at, _)| at.main <= self.upto) {
+        for change in view.values.scan(Revision::new(from, 0)) {
+            let (at, change) = change?;
+            if at.main > self.upto {
+                break;
+            }
             if last.replace(at.main).is_some_and(|last| last < at.main)
                 && (collector.is_large() || wasted_bytes + collector.bytes() >= self.page_bytes)
             {
@@ -165,7 +170,7 @@ impl PageRequest {
             }
             if !recipients.is_empty() {
                 let build = || build_event(view, &mut read_previous, at, change, wants_prev_kv);
-                collector.push(at, &recipients, build);
+                collector.push(at, &recipients, build)?;
             }
 
             // The rest of a large revision cannot add a recipient.
@@ -184,7 +189,7 @@ impl PageRequest {
             };
             request.part(through, lists.remove(&number), method)
         };
-        (0..).zip(requests).map(part).collect()
+        Ok((0..).zip(requests).map(part).collect())
     }
 }
 
@@ -193,9 +198,4 @@ impl PartRequest {
         let collected = collected.unwrap_or_default();
         Part { selector: self.selector.clone(), from: self.from, through, collected, method }
     }
-}
-
-/// Unwraps a change that the index lists.
-pub(super) fn expect_change(at: Revision, change: Option<KeyChange>) -> KeyChange {
-    change.unwrap_or_else(|| panic!("index has a change at {at}, but the value store has none"))
 }

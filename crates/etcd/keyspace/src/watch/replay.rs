@@ -41,7 +41,8 @@ impl WatchDispatcher {
                 self.is_reading_page = true;
                 return Some(request);
             }
-            self.serve(keyspace, request.read_from(&keyspace.view()));
+            // After a failed read, the member stops.
+            self.serve(keyspace, request.read_from(&keyspace.view()).ok()?);
         }
         None
     }

@@ -5,13 +5,13 @@ use super::{Buckets, Database, DatabaseError, io_error, storage_version};
 use crate::backend::GoFileError;
 use crate::bolt::Writer;
 use crate::export::{ExportError, write_database};
-use crate::snapshot_status::{SnapshotStatus, snapshot_status};
+use crate::snapshot_status::{SnapshotStatus, visit_snapshot};
 use crc32c::{crc32c, crc32c_append};
 use etcd_storage::duplicate_data_file;
 use etcd_wire::backend::{KEY_BUCKET, key_row};
 use etcd_wire::version::Version;
 use keyspace::{HashKv, KeyChange, Revision};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
@@ -28,8 +28,14 @@ pub struct DatabaseStatus {
 impl Database {
     pub fn status(&self) -> Result<DatabaseStatus, DatabaseError> {
         self.with_buckets(|buckets| {
-            let snapshot = snapshot_status(buckets.path)?;
-            let (live, _) = buckets.live_revisions(i64::MAX)?;
+            let mut live = HashSet::new();
+            let snapshot = visit_snapshot(buckets.path, |change| {
+                match change {
+                    Some(KeyChange::Put(kv)) => live.insert(kv.key.to_vec()),
+                    Some(KeyChange::Delete { key }) => live.remove(&key[..]),
+                    None => live.insert(Vec::new()),
+                };
+            })?;
             Ok(DatabaseStatus {
                 snapshot,
                 keys: live.len(),
@@ -88,8 +94,8 @@ impl Database {
         let writer = File::create(&converted)
             .and_then(Writer::new)
             .map_err(io_error("create", &converted))?;
-        let mut reader = machine.values().file().export_reader().map_err(ExportError::from)?;
-        write_database(&mut reader, writer)?.finish().map_err(io_error("write", &converted))?;
+        let reader = machine.values().file().export_reader().map_err(ExportError::from)?;
+        write_database(&reader, writer)?.finish().map_err(io_error("write", &converted))?;
         read(&Buckets::open(&converted)?)
     }
 }

@@ -117,7 +117,7 @@ fn import_from_etcd_3_6_preserves_state() {
     );
 
     let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::real);
-    let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
+    let opened = open_keyspace(staged, LogOptions::default(), DataFileOptions::default());
     let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     assert_eq!(store.log.base(), Position::ZERO);
     let machine = store.machine;
@@ -142,7 +142,7 @@ fn import_of_restored_member_compacts_bootstrap_entries() {
     write_data_dir(root.path(), true);
     build_member(root.path(), V2Keys::Reject, None).expect("import member");
     let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::real);
-    let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
+    let opened = open_keyspace(staged, LogOptions::default(), DataFileOptions::default());
     let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.
     assert_eq!(store.log.base(), Position::new(1, 1));

@@ -18,8 +18,8 @@ use std::time::Duration;
 use tls::crypto::Sha256;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-/// Timeout for the receiver to read the next chunk. While an export is open, the data file grows
-/// with every flush.
+/// Timeout for the receiver to read the next chunk. While an export is open, it holds the space of
+/// compacted revisions.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A request to the export thread for the next chunk.
@@ -85,20 +85,18 @@ pub(super) async fn export(
 }
 
 fn measure(file: &DataFile) -> Result<(DataFileExportReader, FileLayout), ExportError> {
-    let mut view = file.export_reader()?;
-    let (_, layout) = write_database(&mut view, Writer::new(io::sink())?)?.end()?;
+    let view = file.export_reader()?;
+    let (_, layout) = write_database(&view, Writer::new(io::sink())?)?.end()?;
     Ok((view, layout))
 }
 
 /// Sends the file, and returns its checksum.
 fn send(
-    mut view: DataFileExportReader,
+    view: DataFileExportReader,
     layout: FileLayout,
     writer: &mut ChunkWriter,
 ) -> Result<Bytes, ExportError> {
-    view.rewind()?;
-    let (writer, written) =
-        write_database(&mut view, Writer::with_layout(writer, layout)?)?.end()?;
+    let (writer, written) = write_database(&view, Writer::with_layout(writer, layout)?)?.end()?;
     assert_eq!(written, layout, "two passes over the same view produced different layouts");
     Ok(Bytes::copy_from_slice(&writer.checksum.clone().finish()))
 }
@@ -174,8 +172,8 @@ impl BoltSnapshotReader {
 mod tests {
     use super::*;
     use consensus::{HardState, NodeId, Position, StateMachine};
-    use etcd_storage::Machine;
-    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+    use etcd_storage::{CleaningGoal, CleaningStep, Machine};
+    use etcd_storage::{DataFileOptions, OpenOutcome, open_keyspace};
     use keyspace::{Command, CompactRequest, PutRequest};
     use std::path::Path;
     use std::sync::Arc;
@@ -188,16 +186,11 @@ mod tests {
 
     fn machine(dir: &Path) -> Machine {
         let opened =
-            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileOptions::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         blank
-            .create_keyspace(
-                identity,
-                HardState::default(),
-                Vec::new(),
-                DataFileCacheSizes::default(),
-            )
+            .create_keyspace(identity, HardState::default(), Vec::new(), DataFileOptions::default())
             .unwrap()
             .machine
     }
@@ -237,7 +230,7 @@ mod tests {
         let mut machine = machine(dir.path());
         let file = rewrite(&mut machine, 1);
         let expected = Writer::new(io::Cursor::new(Vec::new())).unwrap();
-        let expected = write_database(&mut file.export_reader().unwrap(), expected)
+        let expected = write_database(&file.export_reader().unwrap(), expected)
             .unwrap()
             .finish()
             .unwrap()
@@ -281,8 +274,10 @@ mod tests {
         let idle_timeout = Duration::from_millis(1);
         let mut snapshot = start_export(rewrite(&mut machine, 1), idle_timeout).await;
         let file = rewrite(&mut machine, 2);
+        while file.clean(CleaningGoal::Complete, u64::MAX).unwrap() != CleaningStep::Done {}
+        machine.values_mut().release_replaced_segments();
         let released = async {
-            while file.is_space_held() {
+            while file.close_removed_segments() {
                 sleep(idle_timeout).await;
             }
         };

@@ -1,18 +1,17 @@
 //! The thread for slow writes: the data file and the journal.
 
-use super::release::SpaceRelease;
+use super::cleaning::CleaningSchedule;
 use super::{DataEvent, DiskThreadsEvent, failure_reporter};
 use crate::error::FatalError;
 use crate::metrics::Metrics;
 use etcd_member::DataFileId;
-use etcd_storage::{DataFile, MembershipFile};
+use etcd_storage::{CleaningGoal, DataFile, MembershipFile};
 use health::PendingSync;
 use journal::Journal;
 use keyspace::FlushBatch;
 use runtime::disk_thread::DiskThread;
 use runtime::journal_queue::{JournalEntry, JournalWriter};
 use runtime::space::SpaceMonitor;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Instant;
@@ -24,8 +23,8 @@ pub(crate) enum DataCommand {
     /// Write the state machine's changes to the data file. `timer` includes the wait for earlier
     /// commands, which can hang too.
     Flush { file: DataFileId, data: DataFile, flush: FlushBatch, timer: PendingSync },
-    /// Return the data file's free space to the file system.
-    ReleaseSpace(DataFile),
+    /// Return the space of compacted revisions to the file system.
+    Clean(DataFile, CleaningGoal),
     /// Update the second copy of the member list.
     Membership(Disk, MembershipFile),
     /// Append a line to the journal.
@@ -45,13 +44,14 @@ pub(crate) fn start(
     DiskThread::start(format!("{name}-data"), failure_reporter(events.clone()), move |commands| {
         let _lock = lock;
         let mut journal = JournalWriter::new(journal);
-        if let Err(error) = run(&mut journal, SpaceRelease::new(space), commands, &events, &metrics)
+        if let Err(error) =
+            run(&mut journal, CleaningSchedule::new(space), commands, &events, &metrics)
         {
             failure_reporter(events)(Some(error));
             journal.drain_after_failure(commands, |command| match command {
                 DataCommand::Journal(record) => Some(record),
                 DataCommand::Flush { .. }
-                | DataCommand::ReleaseSpace(_)
+                | DataCommand::Clean(..)
                 | DataCommand::Membership(..) => None,
             });
         }
@@ -61,17 +61,13 @@ pub(crate) fn start(
 
 fn run(
     journal: &mut JournalWriter,
-    mut release: SpaceRelease,
+    mut cleaning: CleaningSchedule,
     commands: &Receiver<DataCommand>,
     events: &UnboundedSender<DiskThreadsEvent>,
     metrics: &Metrics,
 ) -> Result<(), FatalError> {
-    let mut pending = VecDeque::new();
     loop {
-        match pending
-            .pop_front()
-            .map_or_else(|| journal.next_before(commands, release.deadline()), Ok)
-        {
+        match journal.next_before(commands, cleaning.deadline()) {
             Ok(DataCommand::Flush { file, data, flush, timer }) => {
                 let started_at = Instant::now();
                 let durable = data.write(&flush)?;
@@ -82,13 +78,20 @@ fn run(
                 drop(flush.changes);
                 // The replica may have stopped.
                 let _ = events.send(DiskThreadsEvent::Data(DataEvent::Flushed(file, durable)));
-                release.on_flushed(data, !flush.removed.is_empty());
+                if !flush.removed.is_empty() {
+                    cleaning.schedule(data, CleaningGoal::Sparse);
+                }
             }
-            Ok(DataCommand::ReleaseSpace(data)) => release.schedule(data),
+            Ok(DataCommand::Clean(data, goal)) => cleaning.schedule(data, goal),
             Ok(DataCommand::Membership(disk, membership)) => membership.update(&disk)?,
             Ok(DataCommand::Journal(record)) => journal.write(record),
-            Err(RecvTimeoutError::Timeout) => release.step(commands, &mut pending)?,
+            Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        }
+
+        // Steady flushes must not keep the cleaner from freeing space.
+        if cleaning.run_due_step()? {
+            let _ = events.send(DiskThreadsEvent::Data(DataEvent::Cleaned));
         }
     }
 }

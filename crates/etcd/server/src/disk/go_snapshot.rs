@@ -9,7 +9,7 @@
 //! over the membership in the file.
 
 use super::snapshot::{SnapshotChunk, SnapshotWriteError};
-use consensus::{NodeId, Snapshot};
+use consensus::Snapshot;
 use etcd_migrate::backend::GoFile;
 use etcd_migrate::bolt::ReadAt;
 use etcd_storage::{AnonymousTempFile, DataFileDir, SealedData};
@@ -44,7 +44,6 @@ impl ReadAt for ReceivedFile {
 /// was interrupted.
 pub(super) fn write(
     dir: &DataFileDir,
-    from: NodeId,
     snapshot: &Snapshot,
     cluster: Membership,
     received: &mut mpsc::Receiver<SnapshotChunk>,
@@ -58,12 +57,11 @@ pub(super) fn write(
             return Some(Err(error.into()));
         }
     }
-    Some(convert(dir, from, snapshot, cluster, ReceivedFile(file)))
+    Some(convert(dir, snapshot, cluster, ReceivedFile(file)))
 }
 
 fn convert(
     dir: &DataFileDir,
-    from: NodeId,
     snapshot: &Snapshot,
     cluster: Membership,
     file: ReceivedFile,
@@ -89,7 +87,7 @@ fn convert(
 
     let mut failure = None;
     let mut chunks = file.chunks(&mut failure)?;
-    let result = dir.receive(&format!("from-{from}"), &mut chunks);
+    let result = dir.receive(&mut chunks);
     drop(chunks);
     // A read failure truncates the stream and makes `receive` fail, so report that failure as the
     // cause.

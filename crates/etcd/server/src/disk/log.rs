@@ -220,7 +220,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use consensus::{Append, Entry, EntryKind, HardState, NodeId, Position, StateMachine};
-    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+    use etcd_storage::{DataFileOptions, OpenOutcome, open_keyspace};
     use keyspace::{Command, PutRequest};
     use runtime::disk_thread::step;
     use std::sync::mpsc::channel;
@@ -250,16 +250,11 @@ mod tests {
             preallocate_bytes: 1 << 10,
             ..LogOptions::default()
         };
-        let opened = open_keyspace(Disk::real(dir.path()), small, DataFileCacheSizes::default());
+        let opened = open_keyspace(Disk::real(dir.path()), small, DataFileOptions::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         let store = blank
-            .create_keyspace(
-                identity,
-                HardState::default(),
-                Vec::new(),
-                DataFileCacheSizes::default(),
-            )
+            .create_keyspace(identity, HardState::default(), Vec::new(), DataFileOptions::default())
             .unwrap();
         let segments = || std::fs::read_dir(dir.path().join("log")).unwrap().count();
 

@@ -20,7 +20,7 @@ use tokio::sync::mpsc::UnboundedSender;
 pub(crate) enum ReadCommand {
     /// Reads entries from the WAL.
     Fetch(Fetch),
-    /// Reads a page of the MVCC history. The replica detects a failed read, which its view shares.
+    /// Reads a page of the MVCC history.
     Page { file: DataFileId, view: Box<ReadView<FrozenValues>>, request: PageRequest },
 }
 

@@ -112,9 +112,7 @@ impl MemberFiles {
         if self.snapshots.is_repairing() {
             return Ok(());
         }
-        let rewritten =
-            self.snapshots.file().scrub(scrubber, random_u64(), &|| self.snapshots.file())?;
-        match rewritten {
+        match self.snapshots.file().scrub(scrubber, random_u64())? {
             Some(damage) => self.integrity.record_rewrite(&self.root, &damage),
             None => Ok(()),
         }

@@ -137,7 +137,6 @@ impl SnapshotTransfers {
     /// If the sender is a Go member, `go_membership` is the membership that it declared.
     pub(crate) async fn begin(
         &self,
-        from: NodeId,
         term: u64,
         snapshot: Snapshot,
         go_membership: Option<Membership>,
@@ -159,8 +158,8 @@ impl SnapshotTransfers {
         spawn_blocking(move || {
             // The WAL needs the reserve.
             let (written, ran_out_of_space) = storage::without_reserve(|| match go_membership {
-                Some(cluster) => go_snapshot::write(&dir, from, &snapshot, cluster, &mut chunk_rx),
-                None => write(&dir, from, &mut chunk_rx),
+                Some(cluster) => go_snapshot::write(&dir, &snapshot, cluster, &mut chunk_rx),
+                None => write(&dir, &mut chunk_rx),
             });
 
             let lacks_space = ran_out_of_space && !dir.remove_set_aside().unwrap_or(false);
@@ -191,7 +190,6 @@ impl SnapshotTransfers {
 /// Writes all chunks to a new data file. Returns `None` if the transfer was aborted.
 fn write(
     dir: &DataFileDir,
-    from: NodeId,
     chunk_rx: &mut mpsc::Receiver<SnapshotChunk>,
 ) -> Option<Result<SealedData, SnapshotWriteError>> {
     let mut ended = false;
@@ -207,7 +205,7 @@ fn write(
             None
         }
     });
-    match dir.receive(&format!("from-{from}"), &mut chunks) {
+    match dir.receive(&mut chunks) {
         Ok(sealed) if ended => Some(Ok(sealed)),
         Ok(sealed) => {
             let _ = sealed.discard();
@@ -333,7 +331,7 @@ impl SnapshotTransfers {
 mod tests {
     use super::*;
     use consensus::{HardState, Position};
-    use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
+    use etcd_storage::{DataFileOptions, OpenOutcome, open_keyspace};
     use keyspace::{Keyspace, MemoryValues};
     use std::path::Path;
     use storage::{Disk, Identity, LogOptions};
@@ -341,18 +339,13 @@ mod tests {
     /// Creates the snapshot transfers of a new member.
     fn transfers(dir: &Path) -> SnapshotTransfers {
         let opened =
-            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
+            open_keyspace(Disk::real(dir), LogOptions::default(), DataFileOptions::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else {
             panic!("expected an empty data directory")
         };
         let identity = Identity::of(1, NodeId(2));
         let store = blank
-            .create_keyspace(
-                identity,
-                HardState::default(),
-                Vec::new(),
-                DataFileCacheSizes::default(),
-            )
+            .create_keyspace(identity, HardState::default(), Vec::new(), DataFileOptions::default())
             .unwrap();
         SnapshotTransfers::new(store.data_file_dir, store.machine.values().file().clone())
     }
@@ -364,8 +357,7 @@ mod tests {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
         let mut cursor = machine.begin_snapshot();
-        let IncomingSnapshot { chunks, sealed, .. } =
-            transfers.begin(NodeId(7), 1, empty, None).await?;
+        let IncomingSnapshot { chunks, sealed, .. } = transfers.begin(1, empty, None).await?;
         while let Some(chunk) = machine.snapshot_chunk(&mut cursor, 100) {
             chunks.send(SnapshotChunk::Content(chunk)).await.unwrap();
         }
@@ -398,16 +390,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let transfers = transfers(dir.path());
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
-        let mut stalled = transfers.begin(NodeId(7), 3, empty.clone(), None).await.unwrap();
+        let mut stalled = transfers.begin(3, empty.clone(), None).await.unwrap();
         for term in [2, 3] {
-            assert!(transfers.begin(NodeId(8), term, empty.clone(), None).await.is_err(), "{term}");
+            assert!(transfers.begin(term, empty.clone(), None).await.is_err(), "{term}");
         }
         // Acts like the task that reads the snapshot's request.
         let reading = tokio::spawn(async move {
             stalled.outdated.wait_for(|outdated| *outdated).await.unwrap();
             drop(stalled);
         });
-        assert!(transfers.begin(NodeId(8), 4, empty, None).await.is_ok());
+        assert!(transfers.begin(4, empty, None).await.is_ok());
         reading.await.unwrap();
     }
 }

@@ -11,13 +11,12 @@ pub(super) mod reply;
 pub(super) mod streamed;
 pub(super) mod unchecked;
 
-use super::context::{ClientServiceContext, keyspace_error_status, known_error};
+use super::context::ClientServiceContext;
 use crate::budget::Budget;
 use crate::request_log::progress;
 use crate::shared::views::{BorrowedView, ReadView};
 use crate::shared::workers::WorkerThreadPool;
-use etcd_wire::error::KnownError;
-use keyspace::{KeyspaceError, Query};
+use keyspace::Query;
 use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
@@ -59,15 +58,5 @@ impl ClientServiceContext {
             // The view is withdrawn for one loop iteration. The next iteration publishes it again.
             Box::pin(unchecked::read_on_replica(self, Query::Status, true)).await?;
         }
-    }
-}
-
-/// Discards the result if reading the data file failed, so that bad data never reaches a client.
-/// The replica stops the member in its next iteration.
-pub(super) fn check_read<T>(view: &ReadView, read: Result<T, KeyspaceError>) -> Result<T, Status> {
-    if view.is_intact() {
-        read.map_err(keyspace_error_status)
-    } else {
-        Err(known_error(KnownError::Stopped))
     }
 }

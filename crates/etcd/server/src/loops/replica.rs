@@ -27,6 +27,7 @@ use etcd_member::{
     ClusterKind, DequeuedWrite, Housekeeping, HousekeepingEffect, HousekeepingExecutor, PeerKinds,
     Publisher, Startup, WriteQueue,
 };
+use etcd_storage::CleaningGoal;
 use etcd_storage::{DataValues, Machine, MembershipFile};
 use keyspace::{
     AuthRequest, Command, KeyspaceResponse, MembersResult, PermissionQuery, Query, ValueStore,
@@ -184,7 +185,7 @@ impl ReplicaLoop {
         self.publish_membership();
         self.publish();
         // The previous process may have stopped before it released the space of a compaction.
-        self.release_space();
+        self.release_space(CleaningGoal::Sparse);
 
         let mut timer = LoopTimer::new(self.clock);
         let mut idle_wakeup = self.now;
@@ -194,13 +195,8 @@ impl ReplicaLoop {
                 idle_wakeup = self.now + IDLE_WAKEUP_INTERVAL;
                 self.outputs.metrics.request_log.report_suppressed();
                 // Snapshot transfers read the file directly.
-                if let Some(damage) = self
-                    .replica
-                    .machine()
-                    .values()
-                    .file()
-                    .poll_error()
-                    .and_then(|error| error.damage())
+                if let Some(damage) =
+                    self.replica.machine().values().file().error().and_then(|error| error.damage())
                 {
                     self.outputs.status.integrity().report(damage);
                 }
@@ -247,11 +243,9 @@ impl ReplicaLoop {
         self.send_to_protocol(MessageFromReplica::Command(ProtocolCommand::TrimLog(snapshot)));
     }
 
-    fn release_space(&self) {
-        let _ = self
-            .outputs
-            .data
-            .send(DataCommand::ReleaseSpace(self.replica.machine().values().file().clone()));
+    fn release_space(&self, goal: CleaningGoal) {
+        let file = self.replica.machine().values().file().clone();
+        let _ = self.outputs.data.send(DataCommand::Clean(file, goal));
     }
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
@@ -331,7 +325,7 @@ impl ReplicaLoop {
 
     /// Fails if a data file read has failed. Responses built from such a read must never be sent.
     fn check_data_file_error(&mut self) -> Result<(), FatalError> {
-        match self.replica.machine_mut().values_mut().take_error() {
+        match self.replica.machine().values().error() {
             Some(error) => Err(error.into()),
             None => Ok(()),
         }
@@ -389,6 +383,9 @@ impl ReplicaLoop {
                         ProtocolCommand::RequireSnapshot(snapshot),
                     ));
                 }
+            }
+            DataEvent::Cleaned => {
+                self.replica.machine_mut().values_mut().release_replaced_segments()
             }
             DataEvent::Page(file, page) => self.housekeeping.on_page(file, page),
             DataEvent::Hashed(file, job, hash) => {
@@ -514,13 +511,13 @@ impl ReplicaLoop {
                 }
                 Operation::Defragment => {
                     self.housekeeping.sweep_all(register(RequestKindForMetrics::Member));
-                    self.release_space();
+                    self.release_space(CleaningGoal::Complete);
                 }
                 Operation::TrimLog => {
                     if let Some(snapshot) = self.housekeeping.latest_flush().cloned() {
                         self.trim_log(snapshot);
                     }
-                    self.release_space();
+                    self.release_space(CleaningGoal::Complete);
                 }
                 Operation::Checksum(target) => {
                     let token =
@@ -775,7 +772,8 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
                 let view = machine.read_view();
                 let events = self.outputs.disk.clone();
                 let hashed = self.outputs.workers.background.run(move || {
-                    let hash = job.run(&view);
+                    // After a failed read, the next iteration stops the member.
+                    let Ok(hash) = job.run(&view) else { return };
                     let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(
                         file,
                         Box::new(job),

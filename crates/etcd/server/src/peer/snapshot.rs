@@ -270,7 +270,7 @@ pub(crate) async fn receive(
 
     let not_stored = |error: SnapshotWriteError| SnapshotRejection::Disk(error.to_string());
     let incoming = receiver
-        .begin(envelope.from, envelope.message.term, snapshot.clone(), cluster)
+        .begin(envelope.message.term, snapshot.clone(), cluster)
         .await
         .map_err(not_stored)?;
     let sealed = if is_quorate {

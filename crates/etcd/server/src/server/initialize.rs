@@ -25,7 +25,6 @@ use consensus::{DirId, StateMachine};
 use etcd_member::StorageCondition;
 use etcd_storage::{DirIdsFile, MembershipFile, OpenOutcome, OpenedMemberDir, PendingRestore};
 use etcd_wire::bootstrap::FIRST_TERM;
-use keyspace::ReadValues;
 use runtime::clock::{Clock, random_u64, wall};
 use runtime::panic_watch::PanicWatch;
 use std::sync::Arc;
@@ -133,13 +132,8 @@ pub(super) async fn initialize(
     // As in etcd, skip the check on a newly bootstrapped member, which has no data yet.
     if config.initial_corrupt_check && !has_diverged && machine.revision() > 1 {
         let members: Vec<_> = machine.members().cloned().collect();
-        let checked =
-            corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await;
-        // A read error also causes a hash mismatch. The replica reports it before serving, which
-        // starts a repair.
-        if machine.values().is_intact() {
-            checked?;
-        }
+        // After a failed read, this checks nothing. The replica then starts a repair.
+        corruption::check_at_start(&machine, &members, &shared, config.request_timeout()).await?;
     }
 
     mirrors.iter().for_each(Mirror::load);

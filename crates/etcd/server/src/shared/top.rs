@@ -67,7 +67,7 @@ impl MemberUsage {
         else {
             return;
         };
-        while let Some(view) = self.view().await.filter(|view| view.is_intact()) {
+        while let Some(view) = self.view().await {
             let step = move || {
                 let rest = scan.step(|add| {
                     let mut visit = |key: &[u8], bytes, is_current: bool| {
@@ -81,8 +81,8 @@ impl MemberUsage {
                             },
                         );
                     };
-                    // After a failed read, the next iteration abandons the scan.
-                    view.space_step(&mut cursor, STEP_REVISIONS, &mut visit) || !view.is_intact()
+                    // After a failed read, the member stops, which abandons the scan.
+                    view.space_step(&mut cursor, STEP_REVISIONS, &mut visit).unwrap_or(true)
                 });
                 rest.map(|(scan, pause)| ((scan, cursor), pause))
             };

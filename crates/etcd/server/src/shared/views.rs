@@ -4,7 +4,7 @@
 //! TLS, HTTP/2 and protobuf run in the connection's task (`runtime::threads`). Writes reach the
 //! replica through one queue. Reads, including checksums and large ranges on other threads, use
 //! this view, which is published through `arc-swap`. It holds copy-on-write clones of the index and
-//! the recent values, and a redb read transaction.
+//! the recent values, and a commit of the data file.
 //!
 //! Over gRPC, a serializable read of a key in memory shares no lock or counter with other threads
 //! (`metrics::sharded`), except with simple tokens, `--metrics=extensive` or clients older than

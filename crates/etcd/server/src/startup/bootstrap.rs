@@ -74,7 +74,7 @@ pub(crate) async fn bootstrap_member(
         identity,
         bootstrap.hard_state,
         bootstrap.entries,
-        config.cache_sizes(),
+        config.data_file_options(),
     );
     Ok(created.map_err(FatalError::from)?)
 }

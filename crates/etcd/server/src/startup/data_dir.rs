@@ -8,15 +8,15 @@ use etcd_migrate::data_dir::{clear_staging, inspect_data_dir, restrict_permissio
 use etcd_migrate::import::{self, V2Keys};
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
 use etcd_storage::{
-    ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata,
-    with_wal_repair,
+    ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, migration_bytes, open_and_repair,
+    repair_metadata, with_wal_repair,
 };
 use keyspace::GoRelease;
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
 use runtime::space::SpaceMonitor;
 use storage::scrub::Mirror;
-use storage::{Disk, LogOptions};
+use storage::{Disk, LogOptions, Reserve, format_size};
 use tracing::{info, warn};
 
 /// The small files that the scrub rewrites from memory.
@@ -44,7 +44,11 @@ pub(crate) fn open(
 
     let new_disk = config.test_disk.unwrap_or(Disk::real);
     let layout = Layout::current(&data_dir);
-    match inspect_data_dir(&data_dir)? {
+    let contents = inspect_data_dir(&data_dir)?;
+    if matches!(contents, Contents::Legacy | Contents::Current) {
+        check_migration_space(&Layout::of(&data_dir))?;
+    }
+    match contents {
         Contents::GoEtcd => {
             log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
                 let _progress = cli::progress::Progress::start("importing the etcd data");
@@ -60,10 +64,7 @@ pub(crate) fn open(
         Contents::Legacy | Contents::Migrating => {
             recovery_flags::record_legacy(config, &Disk::real(&data_dir))?;
             migrate(&data_dir)?;
-            info!(
-                "migrated the data directory to format 3: the data is now in {}",
-                data_dir.join(MEMBER).display()
-            );
+            info!("moved the member's data to {}", data_dir.join(MEMBER).display());
         }
         Contents::Empty | Contents::Current => {}
     }
@@ -104,7 +105,7 @@ pub(crate) fn open(
         config.initial_cluster.len() > 1 || config.initial_cluster_state == ClusterState::Existing;
     let repair = RepairContext { now: wall().0, has_configured_peers };
     let open = |directories| {
-        open_and_repair(directories, LogOptions::default(), config.cache_sizes(), repair)
+        open_and_repair(directories, LogOptions::default(), config.data_file_options(), repair)
     };
     let opened = log_if_slow(reading, || with_wal_repair(&directories, wall().0, open))?;
 
@@ -125,4 +126,20 @@ pub(crate) fn open(
         );
     }
     Ok((opened, disk, mirrors, space))
+}
+
+/// Announces the migration of a data file of format 3, and fails if the copy does not fit.
+fn check_migration_space(layout: &Layout) -> Result<(), StartError> {
+    let Some(needed_bytes) = migration_bytes(&layout.disk(Disk::read_only)) else { return Ok(()) };
+    let file = layout.data_file();
+    let needed = format_size(needed_bytes);
+
+    // A full disk would also use up the reserve, which the member then lacks.
+    let free_bytes = Reserve::open(&file).measure().map(|space| space.available_bytes);
+    if let Some(free_bytes) = free_bytes.filter(|free_bytes| *free_bytes < needed_bytes) {
+        let free = format_size(free_bytes);
+        return Err(StartError::MigrationSpace { file: file.display().to_string(), needed, free });
+    }
+    info!("migrating {} to format 4, which needs up to {needed} of free space", file.display());
+    Ok(())
 }

@@ -34,8 +34,12 @@ pub(crate) async fn join(
     let identity = Identity::of(cluster, me);
 
     info!(%identity, members = members.len(), "joining a cluster");
-    let created =
-        blank.create_keyspace(identity, HardState::default(), Vec::new(), config.cache_sizes());
+    let created = blank.create_keyspace(
+        identity,
+        HardState::default(),
+        Vec::new(),
+        config.data_file_options(),
+    );
 
     let members = members.into_iter().map(|member| keyspace::Member {
         id: member.id,

@@ -1,6 +1,5 @@
 //! Errors of the data file.
 
-use super::pages::PageError;
 use keyspace::{Revision, RowError};
 use std::io;
 use storage::repair::{Component, Damage};
@@ -12,24 +11,21 @@ pub enum DataError {
     /// A disk operation failed.
     #[error(transparent)]
     Disk(#[from] DiskError),
-    /// A page failed checksum verification.
+    /// A part of a file failed checksum verification.
     #[error("{file} is corrupt at byte {offset}")]
     Corrupt {
-        /// The data file's path.
+        /// The path of the segment or the manifest.
         file: String,
-        /// Offset of the corrupt page.
+        /// Offset of the corrupt part.
         offset: u64,
     },
-    /// Every page is intact, but they belong to different commits.
-    #[error(
-        "{file} has an outdated first sector: the disk lost a write, or the file was copied while \
-         the member ran"
-    )]
-    Outdated {
-        /// The data file's path.
+    /// A segment that the manifest lists does not exist.
+    #[error("{file} is missing")]
+    MissingFile {
+        /// The segment's path.
         file: String,
     },
-    /// A revision lookup failed, for example on a corrupt page.
+    /// A revision lookup failed, for example on a corrupt record.
     #[error("revision {at} cannot be read: {source}")]
     Unreadable {
         /// The requested revision.
@@ -63,9 +59,9 @@ pub enum DataError {
         /// The highest supported format version.
         supported: u32,
     },
-    /// An error reported by redb.
-    #[error("database error in {file}: {reason}")]
-    Engine {
+    /// A data file of format 3 is inconsistent.
+    #[error("{file} is corrupt, or was copied while its member ran: {reason}")]
+    OldFormat {
         /// The data file's path.
         file: String,
         /// The message from redb.
@@ -83,22 +79,40 @@ impl DataError {
             DataError::Unreadable { source, .. } => source.damage().is_some(),
             DataError::Version { .. } => false,
             DataError::Corrupt { .. }
-            | DataError::Outdated { .. }
+            | DataError::MissingFile { .. }
             | DataError::Missing { .. }
             | DataError::InvalidRow { .. }
-            | DataError::Engine { .. } => true,
+            | DataError::OldFormat { .. } => true,
         };
         is_damage.then(|| Damage::new(Component::DataFile, super::FILE, self))
     }
 
-    /// Converts an error from the page layer below redb.
-    pub(super) fn from_page_error(file: String, failure: PageError) -> DataError {
-        match failure {
-            PageError::Corrupt(offset) => DataError::Corrupt { file, offset },
-            PageError::Disk { operation, kind, os_error, message: text } => {
-                let source = os_error
-                    .map_or_else(|| io::Error::new(kind, text), io::Error::from_raw_os_error);
-                DataError::Disk(DiskError { operation, path: file, source })
+    /// Returns an equivalent error. `io::Error` cannot be cloned.
+    pub(super) fn duplicate(&self) -> DataError {
+        match self {
+            DataError::Disk(DiskError { operation, path, source }) => {
+                let source = source.raw_os_error().map_or_else(
+                    || io::Error::new(source.kind(), source.to_string()),
+                    io::Error::from_raw_os_error,
+                );
+                DataError::Disk(DiskError { operation: *operation, path: path.clone(), source })
+            }
+            DataError::Corrupt { file, offset } => {
+                DataError::Corrupt { file: file.clone(), offset: *offset }
+            }
+            DataError::MissingFile { file } => DataError::MissingFile { file: file.clone() },
+            DataError::Unreadable { at, source } => {
+                DataError::Unreadable { at: *at, source: Box::new(source.duplicate()) }
+            }
+            DataError::Missing { file, at } => DataError::Missing { file: file.clone(), at: *at },
+            DataError::InvalidRow { file, error } => {
+                DataError::InvalidRow { file: file.clone(), error: error.clone() }
+            }
+            DataError::Version { file, found, supported } => {
+                DataError::Version { file: file.clone(), found: *found, supported: *supported }
+            }
+            DataError::OldFormat { file, reason } => {
+                DataError::OldFormat { file: file.clone(), reason: reason.clone() }
             }
         }
     }

@@ -1,24 +1,22 @@
-//! Reads a point-in-time view of a data file row by row, for export to another format.
+//! Reads one commit of a data file row by row, for export to another format.
 
 use super::error::DataError;
-use super::file::{DataFile, FileView, Rows};
-use super::stream::REVISION_MAX;
-use keyspace::{KeyChange, LeaseTerms, Revision, SnapshotHead, row};
+use super::file::{DataFile, Latest};
+use keyspace::row::{WireRow, decode_lease};
+use keyspace::{LeaseTerms, Revision, RowError, SnapshotHead};
 
-/// A point-in-time view of a live data file. It pins the pages that it refers to.
+/// A point-in-time view of a live data file. It holds the space of its segments.
 pub struct DataFileExportReader {
-    view: FileView,
+    file: DataFile,
+    state: Latest,
     head: SnapshotHead,
-    changes: Rows,
 }
 
 impl DataFile {
     /// Returns a reader for the current contents of the file.
     pub fn export_reader(&self) -> Result<DataFileExportReader, DataError> {
-        let view = self.view()?;
-        let (_, head) = view.head()?;
-        let changes = view.rows(Revision::default(), REVISION_MAX)?;
-        Ok(DataFileExportReader { view, head, changes })
+        let (state, head) = self.state()?;
+        Ok(DataFileExportReader { file: self.clone(), state, head })
     }
 }
 
@@ -30,24 +28,23 @@ impl DataFileExportReader {
 
     /// Returns the leases, sorted by id.
     pub fn leases(&self) -> Result<Vec<(i64, LeaseTerms)>, DataError> {
-        let mut leases = Vec::new();
-        self.view.leases(|id, row| leases.push((id, row::decode_lease(row))))?;
-        let decoded =
-            leases.into_iter().map(|(id, terms)| Some((id, terms?))).collect::<Option<_>>();
-        decoded.ok_or_else(|| self.view.file().invalid_row("valid lease terms"))
+        let leases = self.state.leases.iter().map(|(id, row)| Some((*id, decode_lease(row)?)));
+        let invalid = || RowError { at: None, expected: "valid lease terms".to_owned() };
+        leases.collect::<Option<_>>().ok_or_else(|| self.file.invalid_row(invalid()))
     }
 
-    /// Restarts at the first change.
-    pub fn rewind(&mut self) -> Result<(), DataError> {
-        self.changes = self.view.rows(Revision::default(), REVISION_MAX)?;
-        Ok(())
-    }
-
-    /// Returns the next change in revision order, or `None` at the end.
-    pub fn next_change(&mut self) -> Result<Option<(Revision, KeyChange)>, DataError> {
-        let Some((revision, row)) = self.view.next(&mut self.changes).transpose()? else {
-            return Ok(None);
-        };
-        Ok(Some((revision, self.view.decode(revision, row.value())?)))
+    /// Passes each change to `visit`, in revision order.
+    pub fn visit_rows<E: From<DataError>>(
+        &self,
+        mut visit: impl FnMut(WireRow<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut result = Ok(());
+        let mut reader = self.file.reader();
+        let read = self.state.commit.visit_rows(&mut reader, Revision::default(), &mut |row| {
+            result = visit(row);
+            result.is_ok()
+        });
+        read.map_err(|error| self.file.fail(error))?;
+        result
     }
 }

@@ -2,8 +2,8 @@
 
 use keyspace::{KeyChange, KeyChangeList, Revision, SharedMap};
 
-/// Maximum number of cached durable changes. Small changes are cheap to read from the file because
-/// many share a cached page.
+/// Maximum number of cached durable changes. Small changes take far more memory than their size,
+/// and neighbors share a read of the file.
 const CACHED_CHANGES_MAX: usize = 10_000;
 
 /// A contiguous run of the most recent changes. Clones are cheap copy-on-write snapshots.

@@ -1,53 +1,44 @@
 //! Streams a data file to a peer as a chunked snapshot.
 //!
-//! The stream reads a point-in-time view while the member keeps running. [`keyspace::row`] defines
-//! the format.
+//! The stream reads one commit while the member keeps running. [`keyspace::row`] defines the format.
 
+use super::commit::Commit;
 use super::error::DataError;
-use super::file::{DataFile, FileView, Rows};
+use super::file::DataFile;
 use bytes::Bytes;
 use keyspace::{Revision, SnapshotHead, row};
-
-pub(super) const REVISION_MAX: Revision = Revision::new(i64::MAX, i64::MAX);
+use std::sync::Arc;
 
 /// A snapshot that is being streamed.
 pub struct SnapshotStream {
-    view: FileView,
+    file: DataFile,
+    commit: Arc<Commit>,
     head: SnapshotHead,
-    bytes: u64,
+    /// The metadata and leases, until they are returned.
+    preamble: Vec<u8>,
+    /// The revision to continue from, or `None` at the end.
+    next: Option<Revision>,
     checksum: u32,
-    stage: Stage,
-}
-
-enum Stage {
-    /// The metadata and leases, encoded when the stream was created.
-    Preamble(Vec<u8>),
-    Changes(Box<Rows>),
-    Ended,
 }
 
 impl DataFile {
     /// Reads every change, and fails at the first that is unreadable.
     pub(crate) fn read_all(&self) -> Result<(), DataError> {
-        const CHUNK_BYTES: usize = 1 << 20;
-        let mut stream = self.stream()?;
-        while stream.next_chunk(CHUNK_BYTES)?.is_some() {}
-        Ok(())
+        self.commit().visit_rows(&mut self.reader(), Revision::default(), &mut |_| true)
     }
 
     /// Starts a snapshot of the file's current contents.
     pub fn stream(&self) -> Result<SnapshotStream, DataError> {
-        let view = self.view()?;
-        let (bytes, head) = view.head()?;
-        let total = bytes.len() as u64 + view.totals()?.bytes + row::SNAPSHOT_END_BYTES;
-        let mut preamble = bytes.to_vec();
-        view.leases(|id, row| row::lease_frame(id, row, &mut preamble))?;
+        let (latest, head) = self.state()?;
+        let mut preamble = latest.commit.head.to_vec();
+        latest.leases.iter().for_each(|(id, row)| row::lease_frame(*id, row, &mut preamble));
         Ok(SnapshotStream {
-            view,
+            file: self.clone(),
+            commit: latest.commit,
             head,
-            bytes: total,
+            preamble,
+            next: Some(Revision::default()),
             checksum: 0,
-            stage: Stage::Preamble(preamble),
         })
     }
 }
@@ -60,34 +51,32 @@ impl SnapshotStream {
 
     /// Total size of all chunks.
     pub fn content_bytes(&self) -> u64 {
-        self.bytes
+        self.commit.head.len() as u64 + self.commit.bytes + row::SNAPSHOT_END_BYTES
     }
 
     /// Returns the next chunk of about `budget` bytes, or `None` at the end.
     pub fn next_chunk(&mut self, budget: usize) -> Result<Option<Bytes>, DataError> {
+        let Some(from) = self.next else { return Ok(None) };
         // The last row exceeds the budget.
-        let mut out =
-            Vec::with_capacity(budget.saturating_add(budget / 4).min(self.bytes as usize));
-        let mut ended = false;
-        while out.len() < budget.max(1) && !ended {
-            match &mut self.stage {
-                Stage::Preamble(preamble) => {
-                    out.append(preamble);
-                    self.stage = Stage::Changes(Box::new(
-                        self.view.rows(Revision::default(), REVISION_MAX)?,
-                    ));
-                }
-                Stage::Changes(rows) => match self.view.next(rows).transpose()? {
-                    Some((revision, row)) => row::change_frame(revision, row.value(), &mut out),
-                    None => ended = true,
-                },
-                Stage::Ended => return Ok(None),
+        let capacity = budget.saturating_add(budget / 4).min(self.content_bytes() as usize);
+        let mut out = Vec::with_capacity(capacity);
+        out.append(&mut self.preamble);
+
+        let mut next = None;
+        let visited = self.commit.visit_rows(&mut self.file.reader(), from, &mut |row| {
+            if out.len() >= budget.max(1) {
+                next = Some(row.change.at);
+            } else {
+                row.change.encode_frame(&mut out);
             }
-        }
+            next.is_none()
+        });
+        visited.map_err(|error| self.file.fail(error))?;
+
+        self.next = next;
         self.checksum = crc32c::crc32c_append(self.checksum, &out);
-        if ended {
+        if next.is_none() {
             row::snapshot_end(self.checksum, &mut out);
-            self.stage = Stage::Ended;
         }
         Ok(Some(out.into()))
     }

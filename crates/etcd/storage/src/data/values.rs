@@ -1,29 +1,26 @@
 //! The state machine's value store: recent changes in memory, the rest in the data file.
 
-use super::DataFileCacheSizes;
 use super::error::DataError;
 use super::file::{DataFile, after};
 use super::frozen::FrozenValues;
 use super::memory::RecentChanges;
-use super::removals::PendingRemovals;
+use keyspace::row::WireRow;
 use keyspace::{
-    FreezableValueStore, KeyChange, KeyValue, ReadValues, Revision, UnwrittenChanges, ValueStore,
+    FreezableValueStore, KeyChange, KeyValue, ReadError, ReadValues, Revision, UnwrittenChanges,
+    ValueStore,
 };
 use std::cell::Cell;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// Approximate memory cost of one pending removal.
 const REMOVAL_BYTES: usize = 32;
-/// Maximum batch size while restoring a snapshot, chosen so that a batch's pages fit in redb's
-/// cache.
-const SPILL_BYTES: usize = 2 << 20;
+/// Maximum batch size while restoring a snapshot.
+const SPILL_BYTES: usize = 512 << 10;
 
 /// The state machine's changes. A change stays in memory until it is durably flushed, and is then
 /// cached until evicted.
 ///
-/// A cache miss reads the file synchronously. A failed read returns a placeholder and records the
-/// error ([`DataValues::take_error`]).
+/// A cache miss reads the file synchronously. If that fails, [`DataValues::error`] has the cause.
 pub struct DataValues {
     current: FrozenValues,
     /// Whether a snapshot is being restored, in which case `put` periodically spills to the
@@ -31,11 +28,10 @@ pub struct DataValues {
     restoring: bool,
     /// The last revision included in a flush.
     last_submitted: Revision,
-    pending_removals: PendingRemovals,
+    pending_removals: BTreeSet<Revision>,
+    is_flushing: bool,
     /// Removals in the in-flight flush.
     flushing_removals: BTreeSet<Revision>,
-    /// Bytes in the file.
-    durable_bytes: u64,
     /// Bytes not yet included in a flush.
     pending_bytes: usize,
     flushing_bytes: usize,
@@ -47,32 +43,25 @@ pub struct DataValues {
 
 impl DataValues {
     /// Creates a store backed by `file`, whose last revision is `newest`.
-    pub(super) fn open(
-        file: &DataFile,
-        newest: Revision,
-        options: DataFileCacheSizes,
-    ) -> Result<DataValues, DataError> {
-        Ok(DataValues {
-            current: FrozenValues::new(file.view()?, RecentChanges::after(newest)),
+    pub(super) fn open(file: &DataFile, newest: Revision) -> DataValues {
+        let memory = RecentChanges::after(newest);
+        DataValues {
+            current: FrozenValues { file: file.clone(), commit: file.commit(), memory },
             restoring: false,
             last_submitted: newest,
-            pending_removals: PendingRemovals::default(),
+            pending_removals: BTreeSet::new(),
+            is_flushing: false,
             flushing_removals: BTreeSet::new(),
-            durable_bytes: file.totals().bytes,
             pending_bytes: 0,
             flushing_bytes: 0,
-            cache_bytes_max: options.memory_bytes,
+            cache_bytes_max: file.0.dir.options().memory_bytes,
             lookups: Cell::new(0),
-        })
+        }
     }
 
     /// Creates a store for restoring a snapshot into `file`. It spills whenever its buffer is full.
-    pub(super) fn restoring(
-        file: &DataFile,
-        options: DataFileCacheSizes,
-    ) -> Result<DataValues, DataError> {
-        let values = DataValues::open(file, Revision::default(), options)?;
-        Ok(DataValues { restoring: true, ..values })
+    pub(super) fn restoring(file: &DataFile) -> DataValues {
+        DataValues { restoring: true, ..DataValues::open(file, Revision::default()) }
     }
 
     /// Ends restore mode.
@@ -82,41 +71,47 @@ impl DataValues {
 
     /// The backing data file.
     pub fn file(&self) -> &DataFile {
-        self.current.view.file()
+        &self.current.file
     }
 
-    /// Takes the first file error encountered by this store or any of its views. All results since
-    /// that error are invalid.
-    pub fn take_error(&mut self) -> Option<DataError> {
-        self.current.take_error()
+    /// The first error of the file.
+    pub fn error(&self) -> Option<DataError> {
+        self.file().error()
     }
 
-    /// Total number of changes looked up, individually or in batches.
+    /// Stops holding the segments that [`DataFile::clean`] has replaced.
+    pub fn release_replaced_segments(&mut self) {
+        // A flush in flight may have removed the source of a repeated value already. Its end has the
+        // same effect as this call.
+        if !self.is_flushing {
+            self.current.commit = self.file().commit();
+        }
+    }
+
+    /// Total number of changes looked up.
     pub fn lookups(&self) -> u64 {
         self.lookups.get()
     }
 
     fn spill(&mut self) {
         let unwritten = self.take_unwritten();
-        match self.file().spill(&unwritten) {
-            Ok(()) => self.mark_durable(),
-            Err(error) => self.current.record_error(error),
+        // The file records a failure.
+        if self.file().spill(&unwritten).is_ok() {
+            self.mark_durable();
         }
+    }
+
+    fn is_removed(&self, revision: &Revision) -> bool {
+        self.pending_removals.contains(revision) || self.flushing_removals.contains(revision)
     }
 }
 
 impl ReadValues for DataValues {
-    fn get(&self, revision: Revision) -> Option<KeyChange> {
-        self.lookups.set(self.lookups.get() + 1);
-        self.current.get(revision)
+    fn get(&self, revision: Revision) -> Result<KeyChange, ReadError> {
+        self.reader()(revision)
     }
 
-    fn get_all(&self, revisions: &[Revision]) -> Vec<Option<KeyChange>> {
-        self.lookups.set(self.lookups.get() + revisions.len() as u64);
-        self.current.get_all(revisions)
-    }
-
-    fn reader(&self) -> impl FnMut(Revision) -> Option<KeyChange> {
+    fn reader(&self) -> impl FnMut(Revision) -> Result<KeyChange, ReadError> {
         let mut read = self.current.reader();
         move |revision| {
             self.lookups.set(self.lookups.get() + 1);
@@ -124,14 +119,21 @@ impl ReadValues for DataValues {
         }
     }
 
-    fn scan(&self, from: Revision) -> impl Iterator<Item = (Revision, KeyChange)> {
-        self.current.scan(from).filter(|(revision, _)| {
-            !self.pending_removals.contains(revision) && !self.flushing_removals.contains(revision)
-        })
+    fn scan(
+        &self,
+        from: Revision,
+    ) -> impl Iterator<Item = Result<(Revision, KeyChange), ReadError>> {
+        self.current
+            .scan(from)
+            .filter(|change| !change.as_ref().is_ok_and(|(at, _)| self.is_removed(at)))
     }
 
-    fn is_intact(&self) -> bool {
-        self.current.is_intact()
+    fn visit_rows(
+        &self,
+        from: Revision,
+        visit: &mut dyn FnMut(WireRow<'_>) -> bool,
+    ) -> Result<(), ReadError> {
+        self.current.visit_rows(from, &mut |row| self.is_removed(&row.change.at) || visit(row))
     }
 }
 
@@ -145,6 +147,10 @@ impl FreezableValueStore for DataValues {
 
 impl ValueStore for DataValues {
     const WRITES_BEHIND: bool = true;
+
+    fn is_intact(&self) -> bool {
+        self.file().is_intact()
+    }
 
     fn put(&mut self, revision: Revision, change: KeyChange) {
         if self.restoring && !self.is_intact() {
@@ -188,16 +194,13 @@ impl ValueStore for DataValues {
     }
 
     fn bytes(&self) -> u64 {
-        self.durable_bytes + self.unwritten_bytes() as u64
+        self.current.commit.bytes + self.unwritten_bytes() as u64
     }
 
     fn take_unwritten(&mut self) -> UnwrittenChanges {
-        assert!(
-            self.flushing_removals.is_empty() && self.flushing_bytes == 0,
-            "only one flush may be in flight"
-        );
-        let totals = self.file().totals();
-        self.flushing_removals = self.pending_removals.take(totals);
+        assert!(!self.is_flushing, "only one flush may be in flight");
+        self.is_flushing = true;
+        self.flushing_removals = std::mem::take(&mut self.pending_removals);
         for &revision in self.flushing_removals.range(after(self.current.memory.floor())..) {
             self.current.memory.remove(revision);
         }
@@ -206,27 +209,16 @@ impl ValueStore for DataValues {
         let changes = self.current.memory.share(after(self.last_submitted));
         self.last_submitted = self.current.memory.last();
 
-        let deferred_bytes = self.pending_removals.count() * REMOVAL_BYTES;
-        self.flushing_bytes = self.pending_bytes - deferred_bytes;
-        self.pending_bytes = deferred_bytes;
+        self.flushing_bytes = std::mem::take(&mut self.pending_bytes);
         UnwrittenChanges { changes, removed }
     }
 
-    fn has_deferred_removals(&self) -> bool {
-        self.pending_removals.has_deferred()
-    }
-
     fn mark_durable(&mut self) {
+        self.is_flushing = false;
         self.flushing_removals.clear();
         self.flushing_bytes = 0;
-        self.durable_bytes = self.file().totals().bytes;
-        match self.file().view() {
-            Ok(view) => {
-                self.current.view = Arc::new(view);
-                self.current.memory.evict(self.last_submitted, self.cache_bytes_max);
-            }
-            Err(error) => self.current.record_error(error),
-        }
+        self.current.commit = self.file().commit();
+        self.current.memory.evict(self.last_submitted, self.cache_bytes_max);
     }
 
     fn unwritten_bytes(&self) -> usize {

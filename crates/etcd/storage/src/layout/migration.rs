@@ -130,7 +130,7 @@ pub(super) fn has_conflict(data_dir: &Path) -> bool {
 mod tests {
     use super::*;
     use crate::layout::{Contents, Layout, LayoutError};
-    use crate::{DataFileCacheSizes, DirIdsFile, OpenOutcome, OpenedMemberDir, open_keyspace};
+    use crate::{DataFileOptions, DirIdsFile, OpenOutcome, OpenedMemberDir, open_keyspace};
     use consensus::{DirId, Entry, EntryKind, HardState, NodeId, Position};
     use storage::{Identity, LogOptions};
 
@@ -138,7 +138,7 @@ mod tests {
         HardState { epoch: 7, current: 0, vote: Some(NodeId(3)), committed: 0 };
 
     fn open(disk: Disk) -> Result<OpenOutcome, OpenError> {
-        open_keyspace(disk, LogOptions::default(), DataFileCacheSizes::default())
+        open_keyspace(disk, LogOptions::default(), DataFileOptions::default())
     }
 
     fn legacy_member(data_dir: &Path) -> OpenedMemberDir {
@@ -152,7 +152,7 @@ mod tests {
             Identity::of(1, NodeId(2)),
             HARD_STATE,
             vec![entry],
-            DataFileCacheSizes::default(),
+            DataFileOptions::default(),
         );
         DirIdsFile::open(&disk, NodeId(2), DirId::new(9).unwrap()).unwrap();
         fs::write(data_dir.join(MEMBER), "placeholder").unwrap();

@@ -9,7 +9,8 @@
 //! The guard segment is created first and removed last, so Go etcd also refuses to start after a
 //! crash in between.
 
-use super::Layout;
+use super::{Layout, etcd_name};
+use crate::data;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
@@ -37,6 +38,10 @@ impl Layout {
                 sync(&snap)
             }
             (true, false) => {
+                // A directory cannot be renamed over a file.
+                if usual.is_file() {
+                    fs::remove_file(&usual)?;
+                }
                 fs::rename(relocated, usual)?;
                 sync(&snap)?;
                 // A leftover guard is harmless.
@@ -62,7 +67,10 @@ impl Layout {
     }
 
     pub(super) fn is_relocated(&self) -> io::Result<bool> {
-        self.root.join("snap").join(DATA_FILE).try_exists()
+        let exists = |path: &str| self.root.join(path).try_exists();
+        // A migration vacates the name for a moment.
+        Ok(exists(&format!("snap/{DATA_FILE}"))?
+            || exists(&format!("wal/{GUARD_SEGMENT}"))? && exists(&etcd_name(data::OLD_FILE))?)
     }
 }
 

@@ -1,20 +1,19 @@
 //! Recovers the contents of the data file. The sources of a value, in order:
 //!
-//! 1. The table of changes.
-//! 2. Any intact page of any data file, including those that repairs have set aside, if the change
+//! 1. Its record.
+//! 2. Any intact record of any data file, including those that repairs have set aside, if the change
 //!    there agrees with the index. A revision is written only once.
-//! 3. The WAL and its segments that were set aside, if the checksum of the lost page confirms the
-//!    value.
+//! 3. The WAL and its segments that were set aside, if the checksum in the index confirms the value.
 
 use super::covers;
 use super::writes::Writes;
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, Position, SmallSet};
-use etcd_storage::{DataFileSurvey, LostRows, SurveyedCommit};
+use etcd_storage::{ChangeChecksum, DataError, DataFileSurvey, SurveyedChange};
 use etcd_wire::codec;
-use keyspace::{CompareFieldAndValue, KeyChange, KeyValue, Revision, SnapshotHead};
-use std::collections::{BTreeMap, BTreeSet};
+use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::{Range, RangeInclusive};
 use storage::{Disk, DiskOperation, File, LogSurvey, disk_error};
@@ -40,6 +39,7 @@ pub(super) struct StoredChange {
     /// The change without its value.
     pub(super) mark: KeyChange,
     value: Option<Range<u64>>,
+    checksum: Option<ChangeChecksum>,
 }
 
 impl StoredChange {
@@ -51,7 +51,7 @@ impl StoredChange {
 impl History {
     /// `files` are ordered by age, and `set_aside` has the entries of earlier WALs.
     pub(super) fn recover(
-        mut files: Vec<&mut DataFileSurvey>,
+        mut files: Vec<&DataFileSurvey>,
         log: &LogSurvey,
         set_aside: &[Entry],
         scratch: &Disk,
@@ -72,8 +72,8 @@ impl History {
         };
         // An unfinished repair may have replaced the data file with an empty one. A lost position
         // is probably the latest.
-        let applied = |file: &mut DataFileSurvey| {
-            file.last_commit().and_then(|commit| Some(commit.head?.applied))
+        let applied = |file: &DataFileSurvey| {
+            file.head.as_ref().filter(|_| !file.is_outdated).map(|head| head.applied)
         };
         if let Some(mut file) = files.pop() {
             for other in &mut files {
@@ -81,7 +81,7 @@ impl History {
                     std::mem::swap(&mut file, other);
                 }
             }
-            history.read(file, &files, log, set_aside);
+            history.read(file, &files, log, set_aside)?;
         }
         std::mem::replace(&mut history.values_end, Ok(0)).map_err(disk_error(
             scratch,
@@ -121,40 +121,35 @@ impl History {
 
     fn read(
         &mut self,
-        file: &mut DataFileSurvey,
-        others: &[&mut DataFileSurvey],
+        file: &DataFileSurvey,
+        others: &[&DataFileSurvey],
         log: &LogSurvey,
         set_aside: &[Entry],
-    ) {
-        let mut lost = Vec::new();
-        if let Some(commit) = self.choose_commit(file, log) {
-            (self.lease_ttls, self.has_all_leases) = file.leases(&commit);
-            file.marks(&commit, |at, mark| {
-                drop(self.changes.insert(at, StoredChange { mark, value: None }))
-            });
-            lost = file.changes(&commit, |at, change| self.store(at, &change));
-            if commit.change_count != Some(self.changes.len() as u64) {
-                let end = if self.is_head_lost { i64::MAX } else { self.head.revision };
-                let bounds = lost.first().zip(lost.last());
-                self.unknown = bounds.map(|(first, last)| {
-                    first.revisions.start().main.max(1)..=last.revisions.end().main.min(end)
-                });
-            }
+    ) -> Result<(), DataError> {
+        self.lease_ttls = file.lease_ttls.clone();
+        // Outdated users are safer than none.
+        if let Some(head) = &file.head {
+            self.head = head.clone();
+            let next = head.applied.index + 1;
+            let wal_continues = next <= log.last + 1 && covers(log, next, log.last);
+            self.is_head_lost = file.is_outdated && !wal_continues;
+        }
+
+        self.has_all_leases = file.has_all_leases && !self.is_head_lost;
+        self.unknown = if self.is_head_lost {
+            Some(1..=i64::MAX)
         } else {
-            self.unknown = Some(1..=i64::MAX);
-        }
-        if self.unknown.is_some() || !lost.is_empty() {
-            self.search_file(file, &lost);
-            others.iter().for_each(|other| self.search_file(other, &lost));
+            file.changes(&mut |at, change| self.add(at, change))?.unknown
+        };
+        if !self.is_complete() {
+            for file in [file].iter().chain(others) {
+                self.search_file(file)?;
+            }
             let first = log.entries.first().map_or(u64::MAX, |entry| entry.position.index);
-            self.search_log(
-                set_aside
-                    .iter()
-                    .take_while(|entry| entry.position.index < first)
-                    .chain(&log.entries),
-                &lost,
-            );
+            let earlier = set_aside.iter().take_while(|entry| entry.position.index < first);
+            self.search_log(earlier.chain(&log.entries));
         }
+
         if self.is_head_lost {
             self.head.revision = self.changes.last_key_value().map_or(1, |(at, _)| at.main);
             self.unknown = Some(1..=self.head.revision);
@@ -162,86 +157,53 @@ impl History {
         if self.unknown.is_some() {
             self.keep_latest();
         }
+        Ok(())
     }
 
-    /// Chooses the last commit or, if its metadata is lost, an earlier one that the WAL continues.
-    fn choose_commit(
-        &mut self,
-        file: &mut DataFileSurvey,
-        log: &LogSurvey,
-    ) -> Option<SurveyedCommit> {
-        let mut last = file.last_commit();
-        if let Some(head) = last.as_mut().and_then(|commit| commit.head.take()) {
-            self.head = head;
-            self.is_head_lost = false;
-            return last;
+    fn add(&mut self, at: Revision, change: SurveyedChange) {
+        match change {
+            SurveyedChange::Intact(change) => self.store(at, &change),
+            SurveyedChange::Lost(mark, checksum) => {
+                self.changes.insert(at, StoredChange { mark, value: None, checksum });
+            }
         }
-        let mut earlier = file.search_commit();
-        let Some(head) = earlier.as_mut().and_then(|commit| commit.head.take()) else {
-            return last;
-        };
-        self.is_head_lost =
-            head.applied.index > log.last || !covers(log, head.applied.index + 1, log.last);
-        // Outdated users are safer than none.
-        self.head = head;
-        if self.is_head_lost { last } else { earlier }
     }
 
-    fn search_file(&mut self, file: &DataFileSurvey, lost: &[LostRows]) {
-        file.search_changes(|at, change| {
+    fn search_file(&mut self, file: &DataFileSurvey) -> Result<(), DataError> {
+        file.search_changes(&mut |at, change| {
             let is_wanted = match self.changes.get(&at) {
                 Some(stored) => {
                     stored.is_lost() && stored.mark == with_value(&change, Bytes::new())
                 }
-                None => {
-                    self.unknown.as_ref().is_some_and(|unknown| unknown.contains(&at.main))
-                        && (lost.is_empty() || lost.iter().any(|rows| rows.revisions.contains(&at)))
-                }
+                None => self.unknown.as_ref().is_some_and(|unknown| unknown.contains(&at.main)),
             };
             if is_wanted {
                 self.store(at, &change);
             }
-        });
+        })
     }
 
-    /// Entries do not record their revision. This guesses that the last puts of a key made its last
-    /// changes, and tests the guess.
-    fn search_log<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>, lost: &[LostRows]) {
-        let lost_changes = self.changes.values().filter(|stored| stored.is_lost());
-        let mut puts: BTreeMap<Bytes, Vec<Bytes>> =
-            lost_changes.map(|stored| (stored.mark.key().clone(), Vec::new())).collect();
-        let mut swapped = BTreeSet::new();
-        let applied = entries.take_while(|entry| entry.position.index <= self.head.applied.index);
-        for command in applied.filter_map(|entry| codec::decode(entry).ok()?.command) {
-            let writes = Writes::of(&command);
-            for put in writes.puts {
-                let Some(values) = puts.get_mut(&put.key) else { continue };
-                // Only the first compare-and-swap of a revision succeeds.
-                let has_failed = writes.compares.iter().filter(|compare| compare.key == put.key).any(|compare| {
-                    matches!(compare.operand, CompareFieldAndValue::Mod(revision @ 1..) if !swapped.insert((put.key.clone(), revision)))
-                });
-                values.extend((!has_failed).then(|| put.value.clone()));
-            }
+    /// Entries do not record their revision, so this tests the puts of a key against the checksums of
+    /// its lost values.
+    fn search_log<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) {
+        let mut lost: BTreeMap<Bytes, Vec<Revision>> = BTreeMap::new();
+        for (at, stored) in self.changes.iter().filter(|(_, stored)| stored.is_lost()) {
+            lost.entry(stored.mark.key().clone()).or_default().push(*at);
         }
-        let stored_puts = self
-            .changes
-            .iter()
-            .rev()
-            .filter(|(_, stored)| matches!(stored.mark, KeyChange::Put(_)));
-        let guesses: BTreeMap<Revision, Bytes> = stored_puts
-            .filter_map(|(at, stored)| Some((*at, puts.get_mut(stored.mark.key())?.pop()?)))
-            .collect();
-        for rows in lost.iter().filter(|rows| !rows.revisions.is_empty()) {
-            let stored = self.changes.range(rows.revisions.clone());
-            if !stored.clone().any(|(at, stored)| stored.is_lost() && guesses.contains_key(at)) {
-                continue;
-            }
-            let guess = |at| guesses.get(at).cloned().unwrap_or_default();
-            let changes: Vec<_> = stored
-                .filter_map(|(at, stored)| Some((*at, self.load(stored, &guess(at)).ok()?)))
-                .collect();
-            if rows.matches(&changes) {
-                changes.iter().for_each(|(at, change)| self.store(*at, change));
+
+        for command in entries.filter_map(|entry| codec::decode(entry).ok()?.command) {
+            for put in Writes::of(&command).puts {
+                let Some(revisions) = lost.get_mut(&put.key) else { continue };
+                revisions.retain(|at| {
+                    let stored = &self.changes[at];
+                    let guess = with_value(&stored.mark, put.value.clone());
+                    let is_confirmed =
+                        stored.checksum.is_some_and(|checksum| checksum.matches(*at, &guess));
+                    if is_confirmed {
+                        self.store(*at, &guess);
+                    }
+                    !is_confirmed
+                });
             }
         }
     }
@@ -263,7 +225,11 @@ impl History {
         self.values_end = self.values.write_at(start, value).map(|()| end);
         self.changes.insert(
             at,
-            StoredChange { mark: with_value(change, Bytes::new()), value: Some(start..end) },
+            StoredChange {
+                mark: with_value(change, Bytes::new()),
+                value: Some(start..end),
+                checksum: None,
+            },
         );
     }
 }
@@ -272,7 +238,7 @@ fn initial_head() -> SnapshotHead {
     SnapshotHead::new(Position::ZERO, 1, -1, SmallSet::new())
 }
 
-/// Also copies the key, which would otherwise keep its page in memory.
+/// Also copies the key, which would otherwise keep its record in memory.
 fn with_value(change: &KeyChange, value: Bytes) -> KeyChange {
     let key = Bytes::copy_from_slice(change.key());
     match change {

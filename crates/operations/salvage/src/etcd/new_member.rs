@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use bytes::Bytes;
 use consensus::{HardState, Position, SmallSet};
 use etcd_storage::layout::Layout;
-use etcd_storage::{DataFileCacheSizes, Machine, OpenOutcome, PendingRestore, open_keyspace};
+use etcd_storage::{DataFileOptions, Machine, OpenOutcome, PendingRestore, open_keyspace};
 use etcd_wire::bootstrap::{FIRST_TERM, MemberSpec, bootstrap};
 use etcd_wire::url::Url;
 use etcd_wire::version::{MAX_CLUSTER, storage_version};
@@ -42,7 +42,7 @@ pub(super) fn write(
         Some(storage_version(old_head.cluster_version.as_deref()).min(MAX_CLUSTER).to_string());
     head.auth = old_head.auth.clone();
 
-    let last_lost = report_losses(&mut replay, &mut head);
+    let last_lost = report_losses(&mut replay, &mut head)?;
     if replay.has_diverged || head.compacted > old_head.compacted {
         warnings.push(format!(
             "the history is compacted at revision {}; watchers must list their keys again",
@@ -60,8 +60,12 @@ pub(super) fn write(
     // The changes before a lost value go too, or the previous value would take its place.
     let changes = replay.machine.values().scan(Revision::default());
     let changes = changes
-        .filter(|(at, change)| last_lost.get(change.key()).is_none_or(|lost| at > lost))
-        .map(Ok);
+        .filter(|change| {
+            !change.as_ref().is_ok_and(|(at, change)| {
+                last_lost.get(change.key()).is_some_and(|lost| at <= lost)
+            })
+        })
+        .map(|change| Ok(change?));
     let leases = replay.machine.leases().collect();
     let keys = create(
         dir,
@@ -92,7 +96,7 @@ pub(super) fn create(
     lease_ttls: &BTreeMap<i64, i64>,
     changes: impl Iterator<Item = Result<(Revision, KeyChange)>>,
 ) -> Result<Machine> {
-    let sizes = DataFileCacheSizes::default();
+    let sizes = DataFileOptions::default();
     let OpenOutcome::Blank(blank) =
         open_keyspace(Layout::current(dir).disk(Disk::real), LogOptions::default(), sizes)?
     else {
@@ -110,11 +114,7 @@ pub(super) fn create(
     let checksum = Cell::new(0);
     let frames = changes
         .map_while(|change| change.map_err(|error| failure = Some(error)).ok())
-        .map(|(at, change)| {
-            encoded(|out| {
-                row::change_frame(at, &encoded(|out| row::encode_change(&change, out)), out)
-            })
-        });
+        .map(|(at, change)| encoded(|out| row::ChangeRef::of(at, &change).encode_frame(out)));
     let body = once(preamble)
         .chain(frames)
         .inspect(|bytes| checksum.set(crc32c::crc32c_append(checksum.get(), bytes)));
@@ -151,16 +151,18 @@ enum KeyState {
 
 /// Lists the lost and uncertain keys, and compacts `head` so that no read needs a lost value.
 /// Returns each key's last lost change.
-fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes, Revision> {
+fn report_losses(
+    replay: &mut Replay,
+    head: &mut SnapshotHead,
+) -> Result<BTreeMap<Bytes, Revision>> {
     let mut states = BTreeMap::new();
     let mut last_lost = BTreeMap::new();
-    // The empty key ends a gap in the revisions, and is no client's.
-    for (at, change) in replay
-        .machine
-        .values()
-        .scan(Revision::default())
-        .filter(|(_, change)| !change.key().is_empty())
-    {
+    for change in replay.machine.values().scan(Revision::default()) {
+        let (at, change) = change?;
+        // The empty key ends a gap in the revisions, and is no client's.
+        if change.key().is_empty() {
+            continue;
+        }
         let key = Bytes::copy_from_slice(change.key());
         let state = match &change {
             KeyChange::Put(kv) if kv.value == replay.placeholder => {
@@ -194,7 +196,7 @@ fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes
         }
         head.compacted = head.revision;
     }
-    last_lost
+    Ok(last_lost)
 }
 
 fn encoded(encode: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {

@@ -12,6 +12,7 @@ use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, HardState, Position, StateMachine};
 use etcd_storage::Machine;
+use etcd_storage::{CleaningGoal, flush_and_clean};
 use etcd_wire::codec;
 use keyspace::{
     Command, Compare, CompareFieldAndValue, KeyChange, KeyRange, KeyValue, KeyspaceError,
@@ -88,13 +89,8 @@ impl Replay {
 
     /// Flushes the working keyspace and returns its metadata. Also reports any earlier read error.
     pub(super) fn flush(&mut self) -> Result<SnapshotHead> {
-        let batch = self.machine.flush();
-        self.machine.values().file().write(&batch)?;
-        self.machine.flushed();
-        if let Some(error) = self.machine.values_mut().take_error() {
-            return Err(error.into());
-        }
-        Ok(SnapshotHead::decode(&batch.head)?)
+        let head = flush_and_clean(&mut self.machine, CleaningGoal::Sparse)?;
+        Ok(SnapshotHead::decode(&head)?)
     }
 
     fn load(mut history: History, dir: &Path) -> Result<Replay> {

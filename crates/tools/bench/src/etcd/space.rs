@@ -45,9 +45,18 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Sizes> {
     cluster.signal(0, Signal::TERM);
     cluster.reap(0).await;
     let path = cluster.data_dir(0).join("member/snap/db");
-    let metadata =
-        path.metadata().with_context(|| format!("cannot read the size of {}", path.display()))?;
-    Ok(Sizes { data_file_bytes: metadata.blocks() * 512, snapshot_bytes })
+    let data_file_bytes = allocated_bytes(&path)
+        .with_context(|| format!("cannot read the size of {}", path.display()))?;
+    Ok(Sizes { data_file_bytes, snapshot_bytes })
+}
+
+/// Go etcd's data file is a file, and Quorate's a directory.
+fn allocated_bytes(path: &std::path::Path) -> std::io::Result<u64> {
+    if path.is_dir() {
+        path.read_dir()?.map(|entry| allocated_bytes(&entry?.path())).sum()
+    } else {
+        Ok(path.metadata()?.blocks() * 512)
+    }
 }
 
 async fn snapshot_size(connection: Connection) -> Result<u64, Status> {

@@ -4,13 +4,13 @@
 //! connection's share of workers and memory. The remainder is [streamed](super::streamed) like a
 //! large range.
 
-use super::check_read;
 use super::streamed::{
     StartedResponse, incomplete_response, limit_read_bytes, release_if_stalled, reserve_response,
     started_bytes, started_response,
 };
 use crate::budget::Reservation;
 use crate::listen::caller::CallerContext;
+use crate::listen::context::keyspace_error_status;
 use crate::listen::limits::retry::overloaded;
 use crate::shared::views::ReadView;
 use keyspace::{Command, DeferredResponse, KeyspaceResponse, TxnRequest};
@@ -84,7 +84,8 @@ async fn begin(
                 return Ok(Attempt::Counting(deferred));
             }
             let bytes = first_bytes.map_or(usize::MAX, |bytes| limit_read_bytes(bytes, &responses));
-            let (response, cursors) = check_read(&view, view.begin_deferred(&deferred, bytes))?;
+            let (response, cursors) =
+                view.begin_deferred(&deferred, bytes).map_err(keyspace_error_status)?;
             let bytes = started_bytes(&response, &cursors);
             Ok::<_, Status>(match reserve_response(&responses, reservation, bytes) {
                 Ok(reservation) => {

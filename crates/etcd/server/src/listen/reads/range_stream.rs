@@ -4,10 +4,10 @@
 //! Merging the chunks yields the `KV.Range` response: the last one carries the header, `more` and
 //! `count` (etcd 3.7: `EtcdServer.rangeStream`).
 
-use super::check_read;
 use super::streamed::{self, ReadAccess};
 use crate::budget::Reservation;
 use crate::listen::caller::CallerContext;
+use crate::listen::context::keyspace_error_status;
 use crate::listen::context::unexpected_response;
 use crate::listen::limits::retry::wait_for_capacity;
 use etcd_wire::kv;
@@ -103,7 +103,7 @@ impl RangeStream {
         // The chunk replaces the previous one, so it needs no further admission.
         let bytes = streamed::limit_read_bytes(CHUNK_BYTES, &self.ctx.budgets.responses);
         let read = self.ctx.workers.background.run(move || {
-            let kvs = check_read(&view, view.next_chunk(&mut cursor, bytes))?;
+            let kvs = view.next_chunk(&mut cursor, bytes).map_err(keyspace_error_status)?;
             Ok::<_, Status>((RangeResult { kvs, ..RangeResult::default() }, cursor))
         });
         let read = read.await;

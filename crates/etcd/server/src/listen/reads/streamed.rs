@@ -7,11 +7,11 @@
 mod json;
 mod protobuf;
 
-use super::check_read;
 use crate::budget::{Budget, Reservation};
 use crate::listen::access::OngoingAccess;
 use crate::listen::caller::CallerContext;
 use crate::listen::context::ClientServiceContext;
+use crate::listen::context::keyspace_error_status;
 use crate::listen::limits::SMALL_MESSAGE_BYTES;
 use crate::shared::views::{BorrowedView, ReadView};
 use crate::shared::workers::offload_if;
@@ -124,10 +124,9 @@ pub(crate) async fn begin(
     let mut first = loop {
         let responses = ctx.budgets.responses.clone();
         let attempt = ctx.read_on_worker(query.clone(), move |view, query| {
-            let (response, cursors) = check_read(
-                &view,
-                view.begin_chunked(query, limit_read_bytes(first_bytes, &responses)),
-            )?;
+            let (response, cursors) = view
+                .begin_chunked(query, limit_read_bytes(first_bytes, &responses))
+                .map_err(keyspace_error_status)?;
             let reservation =
                 reserve_response(&responses, admitted, started_bytes(&response, &cursors));
             Ok(reservation
@@ -317,7 +316,10 @@ impl StreamedResponse {
         let encode = self.encode;
         let bytes = limit_read_bytes(CHUNK_BYTES, &ctx.budgets.responses);
         let next = ctx.workers.background.run(move || {
-            let chunk = encode(check_read(&view, view.next_chunk(&mut cursor, bytes))?, &cursor);
+            let chunk = encode(
+                view.next_chunk(&mut cursor, bytes).map_err(keyspace_error_status)?,
+                &cursor,
+            );
             Ok::<_, Status>((chunk, cursor))
         });
         let (chunk, cursor) = next.await?;

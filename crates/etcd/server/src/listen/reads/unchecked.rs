@@ -6,7 +6,6 @@
 //!
 //! [`CallerContext`]: crate::listen::caller::CallerContext
 
-use super::check_read;
 use crate::listen::context::{ClientServiceContext, keyspace_error_status, replica_error_status};
 use crate::shared::handle::Operation;
 use etcd_member::ChecksumScope;
@@ -28,8 +27,10 @@ pub(crate) async fn read(
     if let Some(response) = try_read_inline(ctx, &query).await? {
         return Ok(response);
     }
-    Box::pin(ctx.read_on_worker(query.into(), |view, query| check_read(&view, view.read(query))))
-        .await
+    Box::pin(ctx.read_on_worker(query.into(), |view, query| {
+        view.read(query).map_err(keyspace_error_status)
+    }))
+    .await
 }
 
 /// Runs a key query on the current thread against local state. Returns `None` if it is too
@@ -39,7 +40,7 @@ pub(crate) async fn try_read_inline(
     query: &Query,
 ) -> Result<Option<KeyspaceResponse>, Status> {
     let view = ctx.view().await?;
-    view.try_quick_read(query).map(|read| check_read(&view, read)).transpose()
+    view.try_quick_read(query).map(|read| read.map_err(keyspace_error_status)).transpose()
 }
 
 /// Runs a serializable or linearizable query on the replica thread.

@@ -6,8 +6,8 @@
 
 use super::response_stream::BATCH_BYTES;
 use crate::listen::context::ClientServiceContext;
+use crate::listen::context::keyspace_error_status;
 use crate::listen::limits::response_too_large;
-use crate::listen::reads::check_read;
 use crate::shared::views::ReadView;
 use crate::shared::watch::RetainedView;
 use etcd_wire::watch::{EventMessage, EventWriter};
@@ -86,8 +86,10 @@ impl LargeRevisionReader {
         };
         let mut cursor = self.cursor.clone();
         let job = move || {
-            let events =
-                check_read(&view, Ok(cursor.read(&view, bytes)))?.map_err(|_| compacted())?;
+            let events = cursor.read(&view, bytes).map_err(|error| match error {
+                keyspace::KeyspaceError::Unreadable => keyspace_error_status(error),
+                _ => compacted(),
+            })?;
             Ok::<_, Status>((work(events, &mut cursor)?, cursor))
         };
         let (result, cursor) = ctx.workers.background.run(job).await?;

@@ -88,7 +88,7 @@ impl CheckedKeyspace {
 
     /// False after a failed read of the data file, which invalidates the state machine's responses.
     fn is_intact(&self) -> bool {
-        self.inner.values().is_intact()
+        keyspace::ValueStore::is_intact(self.inner.values())
     }
 
     fn with_checker(&self, f: impl FnOnce(&mut KeyspaceChecker)) {
@@ -136,7 +136,7 @@ impl CheckedKeyspace {
             in_progress;
         let after = self.inner.revision();
         let changes = if after > before {
-            self.inner.values().scan(Revision::new(before + 1, 0)).collect()
+            self.inner.values().scan(Revision::new(before + 1, 0)).map_while(Result::ok).collect()
         } else {
             Vec::new()
         };

@@ -8,14 +8,14 @@ use crate::on_raft::store::CLUSTER_ID;
 use bytes::Bytes;
 use consensus::{HardState, NodeId, Position, Snapshot, StateMachine};
 use etcd_storage::{
-    AwaitedSnapshot, DataError, DataFile, DataFileCacheSizes, DataFileDir, OpenError, OpenOutcome,
+    AwaitedSnapshot, DataError, DataFile, DataFileDir, DataFileOptions, OpenError, OpenOutcome,
     OpenedMemberDir, ReceiveError, RepairContext, SealedData,
 };
 use storage::{DiskError, DurablePosition, Identity, Log, LogOptions};
 
 /// Small caches, to force frequent file reads.
-const SMALL_CACHES: DataFileCacheSizes =
-    DataFileCacheSizes { cache_bytes: 32 << 10, memory_bytes: 4 << 10 };
+const SMALL_DATA: DataFileOptions =
+    DataFileOptions { segment_bytes_min: 1 << 10, memory_bytes: 4 << 10 };
 
 /// A data file and its durable position.
 pub(crate) struct DataFileStorage {
@@ -44,7 +44,7 @@ impl MachineStorage for DataFileStorage {
         may_create: bool,
     ) -> Result<Option<OpenedDir<Self>>, OpenError> {
         let repair = RepairContext { now: std::time::Duration::ZERO, has_configured_peers: true };
-        let open = |dirs| etcd_storage::open_and_repair(dirs, options, SMALL_CACHES, repair);
+        let open = |dirs| etcd_storage::open_and_repair(dirs, options, SMALL_DATA, repair);
         let store =
             match etcd_storage::with_wal_repair(&disk.into(), std::time::Duration::ZERO, open)? {
                 OpenOutcome::Member(store) => *store,
@@ -53,7 +53,7 @@ impl MachineStorage for DataFileStorage {
                     Identity::of(CLUSTER_ID, id),
                     HardState::default(),
                     Vec::new(),
-                    SMALL_CACHES,
+                    SMALL_DATA,
                 )?,
             };
         let OpenedMemberDir {
@@ -98,11 +98,11 @@ impl MachineStorage for DataFileStorage {
 
     fn receive(
         &mut self,
-        from: NodeId,
+        _: NodeId,
         _: Snapshot,
         chunks: &[Bytes],
     ) -> Result<Self::Writing, StorageFailure> {
-        let received = self.dir.receive(&format!("from-{from}"), &mut chunks.iter().cloned());
+        let received = self.dir.receive(&mut chunks.iter().cloned());
         received.map_err(|error| match error {
             ReceiveError::Data(error) => failure(error),
             ReceiveError::Restore(error) => StorageFailure::Undecodable(error),

@@ -20,7 +20,8 @@ use std::time::Duration;
 use storage::repair::{self, Component, Damage, State};
 
 const FILE: &str = "data/keyspace.data";
-const SET_ASIDE: &str = "data/corrupt-1-keyspace.data.bad";
+const MANIFEST: &str = "data/keyspace.data/manifest";
+const SET_ASIDE: &str = "data/keyspace.data/corrupt-1-manifest.bad";
 /// Maximum time, in election timeouts, for all members of a healed core to be repaired.
 const REPAIR_TIMEOUTS_MAX: u32 = 100;
 
@@ -40,10 +41,10 @@ pub(super) fn corrupt_data_file(world: &mut EtcdWorld, member: usize, is_reporte
     world.crash(member, true);
     world.members[member].disk.clear_faults();
     let disk = world.members[member].disk.disk();
-    let _ = disk.remove(SET_ASIDE);
+    let _ = repair::remove_set_aside(&disk, FILE);
     let is_removed = world.rng.one_in(1, 5);
     if !(if is_removed {
-        disk.rename(FILE, SET_ASIDE).is_ok()
+        disk.rename(MANIFEST, SET_ASIDE).is_ok()
     } else {
         world.members[member].disk.corrupt_in(FILE)
     }) {
@@ -51,7 +52,7 @@ pub(super) fn corrupt_data_file(world: &mut EtcdWorld, member: usize, is_reporte
     }
     // Any finished repair in the history will be the one of this fault.
     let _ = disk.remove(repair::FILE);
-    disk.sync_dir("").and_then(|()| disk.sync_dir("data")).expect("no disk fault is pending");
+    disk.sync_dir("").and_then(|()| disk.sync_dir(FILE)).expect("no disk fault is pending");
     world.fault(Fault::CorruptDataFile, || {
         format!("m{}{}", member + 1, if is_removed { ", removed" } else { "" })
     });
@@ -84,7 +85,7 @@ pub(super) fn on_data_file_opened(
     checker.borrow_mut().on_snapshot_lost(member);
     let disk = members[member].disk.disk();
     if members[member].space.has_discarded {
-        let is_missing = disk.open(FILE).is_err();
+        let is_missing = disk.open(MANIFEST).is_err();
         members[member].space.has_discarded = is_missing;
         members[member].silently_corrupt = is_missing;
         return;

@@ -9,7 +9,7 @@ use crate::on_raft::{Raft, store};
 use checker::Invariant;
 use consensus::{Rng, Snapshot, StateMachine};
 use etcd_member::DataFileId;
-use etcd_storage::DataFile;
+use etcd_storage::{CleaningGoal, CleaningStep, DataError, DataFile};
 use keyspace::FlushBatch;
 use replica::Event;
 use std::time::Duration;
@@ -17,6 +17,9 @@ use std::time::Duration;
 /// Maximum number of entries by which pacing lets the data file lag, so that the log is still
 /// compacted under load.
 const PACED_ENTRIES_MAX: u64 = 50;
+
+/// Small enough that flushes often interrupt a merge.
+const CLEANING_STEP_BYTES: u64 = 300;
 
 pub(super) struct PendingFlush {
     pub(super) file: DataFileId,
@@ -56,7 +59,7 @@ fn schedule_flush(world: &mut EtcdWorld, member: usize, pending: PendingFlush) {
     );
 }
 
-/// Extra latency of a flush over a log sync, since a flush writes scattered pages. Sometimes zero,
+/// Extra latency of a flush over a log sync, since a flush syncs two files. Sometimes zero,
 /// to expose flushes that do not wait for the log.
 fn flush_latency(rng: &mut Rng) -> Duration {
     if rng.one_in(1, 4) {
@@ -116,6 +119,23 @@ fn lags(members: &mut Members<Raft<EtcdStack>>, member: usize) -> bool {
     processes.any(|other| other.replica.machine().applied().index > applied.index)
 }
 
+/// Runs a few steps of the cleaner.
+fn clean(world: &mut EtcdWorld, member: usize, data: &DataFile) -> Result<(), DataError> {
+    let rng = &mut world.clients.rng;
+    let goal = if rng.one_in(1, 3) { CleaningGoal::Complete } else { CleaningGoal::Sparse };
+    for _ in 0..rng.below(3) {
+        if let CleaningStep::Freed(_) = data.clean(goal, CLEANING_STEP_BYTES)? {
+            world.clients.keyspace_checker.borrow_mut().count("segments replaced");
+        }
+    }
+
+    if let Some(process) = &mut world.members[member].process {
+        process.replica.machine_mut().inner.values_mut().release_replaced_segments();
+    }
+    data.close_removed_segments();
+    Ok(())
+}
+
 fn finish_flush(
     world: &mut EtcdWorld,
     member: usize,
@@ -139,14 +159,8 @@ fn finish_flush(
             format!("member {} flushed data up to {position} before syncing its log", member + 1);
         return world.violate(Invariant::SyncBeforeAck, detail);
     }
-    // After large removals, the server scans for free space between two flushes, and punches holes
-    // between later ones.
-    let should_scan = !flush.removed.is_empty() && world.clients.rng.one_in(1, 4);
-    let scanned = if should_scan { data.find_free_space(&mut || false) } else { Ok(()) };
-    if scanned.is_ok() && matches!(data.punch_hole(64 << 10), Ok(1..)) {
-        world.clients.keyspace_checker.borrow_mut().count("holes punched");
-    }
-    let durable = match scanned.and_then(|()| data.write(&flush)) {
+    // The server runs the steps of the cleaner between flushes.
+    let durable = match clean(world, member, data).and_then(|()| data.write(&flush)) {
         Ok(durable) => durable,
         Err(error) => return store::storage_failed(world, member, &failure(error)),
     };

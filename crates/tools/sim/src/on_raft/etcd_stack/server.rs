@@ -619,7 +619,9 @@ impl EtcdWorld {
                 if self.is_running(member, incarnation) =>
             {
                 self.update_server(member);
-                let hash = job.run(&view);
+                let Ok(hash) = job.run(&view) else {
+                    return self.run_housekeeping_unchecked(member);
+                };
                 let Some(process) = &mut self.members[member].process else { return };
                 self.clients.servers[member].housekeeping.on_hashed(
                     file,
@@ -666,9 +668,7 @@ impl EtcdWorld {
 
     fn read_page(&mut self, member: usize, file: DataFileId, request: &PageRequest) {
         let page = request.read(&self.process(member).replica.machine().inner.read_view());
-        if !self.check_machine(member) {
-            return;
-        }
+        let (true, Ok(page)) = (self.check_machine(member), page) else { return };
         self.clients.keyspace_checker.borrow_mut().count("pages read");
         let incarnation = self.members[member].incarnation;
         let delay = self.read_latency(20);
@@ -681,7 +681,7 @@ impl EtcdWorld {
 
     fn on_page_read(&mut self, member: usize, file: DataFileId, page: Page) {
         self.update_server(member);
-        self.clients.servers[member].housekeeping.on_page(file, page);
+        self.clients.servers[member].housekeeping.on_page(file, Ok(page));
         self.run_housekeeping(member);
     }
 
@@ -696,7 +696,7 @@ impl EtcdWorld {
             self.violate(invariant, detail);
         }
         let Some(process) = &mut self.members[member].process else { return false };
-        match process.replica.machine_mut().inner.values_mut().take_error() {
+        match process.replica.machine().inner.values().error() {
             None => true,
             Some(error) => {
                 store::storage_failed(self, member, &failure(error));

@@ -101,7 +101,7 @@ pub(super) fn on_view_read(world: &mut EtcdWorld, member: usize, mut read: ViewR
     } else {
         Some(read.view.read(&read.query))
     };
-    if !read.view.is_intact() {
+    if matches!(response, Some(Err(keyspace::KeyspaceError::Unreadable))) {
         world.check_machine(member);
         return;
     }

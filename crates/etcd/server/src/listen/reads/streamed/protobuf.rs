@@ -12,8 +12,8 @@
 
 use super::{PartialResponse, ResponsePart, StreamedResponse};
 use crate::listen::context::ClientServiceContext;
+use crate::listen::context::keyspace_error_status;
 use crate::listen::limits::response_too_large;
-use crate::listen::reads::check_read;
 use crate::listen::reads::encoding::{
     DELETION, KvResponse, PUT, RANGE, RESPONSES, TXN, encode_deletion, encode_range,
     encoded_kv_bytes,
@@ -80,7 +80,7 @@ async fn encoded_bytes(
             let read = view.measure(&mut cursor, &mut |kv, value_bytes| {
                 bytes += encoded_kv_bytes(kv, value_bytes)
             });
-            check_read(&view, read).map(|()| (cursor, bytes))
+            read.map_err(keyspace_error_status).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;
     }
