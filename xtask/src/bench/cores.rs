@@ -34,10 +34,10 @@ const INTRO: &str = "# Multi-core scaling\n\nThis measures the read throughput o
      remaining cores, or share the server's. A server on all cores must share, so the single-core\n\
      baseline is measured both ways. Speed-ups compare runs of the same round, because machine \
      speed varies.\n\n- If CPU time per request falls, that accounts for part of the speed-up, \
-     rather than the added cores.\n- With TLS, generators also decrypt \
-     responses, and leave less of a shared core to the server.\n- The last row runs an independent \
-     server on each core, and shows how well the hardware scales.\n- A thread sleeps when it is idle or \
-     blocked on a lock. Shorter waits, including cache-line contention, appear as CPU time.\n";
+     rather than the added cores.\n- With TLS, generators also decrypt responses, and leave less \
+     of a shared core to the server.\n- The last row runs an independent server on each core, and \
+     shows how well the hardware scales.\n- A thread sleeps when it is idle or blocked on a lock. \
+     Shorter waits, including cache-line contention, appear as CPU time.\n";
 
 /// The title of each table, its server, and whether clients use TLS.
 const TABLES: [(&str, Product, bool); 4] = [

@@ -99,6 +99,11 @@ pub fn spawn_parallel(task: impl Future<Output = ()> + Send + 'static) {
     }
 }
 
+/// Whether a helper thread is awake. If not, passing work to a parallel task only adds to it.
+pub fn has_awake_helper() -> bool {
+    Pool::current().is_some_and(|pool| pool.has_awake_helper())
+}
+
 /// Waits until the parallel tasks have read the data that is pending on their sockets. For the main
 /// task of a server with several threads.
 pub async fn catch_up() {

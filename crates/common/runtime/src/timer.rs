@@ -5,11 +5,17 @@ use consensus::Instant;
 use std::pin::Pin;
 use std::task::Context;
 use std::time::Duration;
-use tokio::time::{Sleep, sleep};
+use tokio::runtime::Handle;
+use tokio::time::{Sleep, sleep, sleep_until};
+
+/// Maximum time by which a sleep is postponed instead of replaced. A postponed one still wakes the
+/// thread at its old deadline, which an idle follower would pay for with every heartbeat.
+const POSTPONEMENT_MAX: Duration = Duration::from_millis(50);
 
 /// Fires at a loop's next deadline. Bound to the runtime that creates it.
 pub struct LoopTimer {
     clock: Clock,
+    runtime: Handle,
     sleep: Pin<Box<Sleep>>,
     /// The deadline, or `None` once the timer has fired.
     at: Option<Instant>,
@@ -18,7 +24,12 @@ pub struct LoopTimer {
 impl LoopTimer {
     /// Creates an unarmed timer.
     pub fn new(clock: Clock) -> LoopTimer {
-        LoopTimer { clock, sleep: Box::pin(sleep(Duration::ZERO)), at: None }
+        LoopTimer {
+            clock,
+            runtime: Handle::current(),
+            sleep: Box::pin(sleep(Duration::ZERO)),
+            at: None,
+        }
     }
 
     /// Arms the timer. Does nothing if the deadline is unchanged.
@@ -26,7 +37,12 @@ impl LoopTimer {
         if self.at.replace(deadline) != Some(deadline)
             && let Some(at) = self.clock.tokio_deadline(deadline)
         {
-            self.sleep.as_mut().reset(at);
+            if at.saturating_duration_since(self.sleep.deadline()) > POSTPONEMENT_MAX {
+                let _context = self.runtime.enter();
+                self.sleep.set(sleep_until(at));
+            } else {
+                self.sleep.as_mut().reset(at);
+            }
         }
     }
 

@@ -205,6 +205,11 @@ impl ConnectionRelay {
         core::mem::take(&mut self.decoded)
     }
 
+    /// Whether output waits for the socket.
+    pub fn has_output(&self) -> bool {
+        !self.output.is_empty()
+    }
+
     /// Whether the output buffer has capacity.
     pub fn has_output_capacity(&self) -> bool {
         self.output.len() < BUFFER_BYTES && !self.awaits_drain

@@ -22,6 +22,7 @@ mod mailbox;
 mod request_log;
 mod socket_task;
 mod sockets;
+mod stream;
 mod threads;
 
 pub(crate) use listen::serve;

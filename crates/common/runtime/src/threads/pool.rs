@@ -9,6 +9,7 @@ use std::future::poll_fn;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, JoinHandle};
@@ -37,6 +38,8 @@ pub(super) struct Pool {
     sleepers: Vec<Condvar>,
     /// Rings while the reactor is free. Its holder starts and stops it.
     alarm: Alarm,
+    /// A copy from the schedule, for readers that would contend for the lock.
+    has_awake_helper: AtomicBool,
 }
 
 /// No task may be woken or dropped under its lock.
@@ -253,6 +256,7 @@ impl Pool {
             state: Mutex::new(state),
             sleepers: (0..=helpers).map(|_| Condvar::new()).collect(),
             alarm: Alarm::new()?,
+            has_awake_helper: AtomicBool::new(false),
         })
     }
 
@@ -264,6 +268,10 @@ impl Pool {
     pub(super) fn allow_helpers(&self) {
         self.lock().schedule.allow_helpers();
         self.alarm.set(STALL_TIMEOUT);
+    }
+
+    pub(super) fn has_awake_helper(&self) -> bool {
+        self.has_awake_helper.load(Ordering::Relaxed)
     }
 
     pub(super) fn spawn(self: &Arc<Pool>, future: Task) {
@@ -318,7 +326,9 @@ impl Pool {
 
     /// Releases the lock first, or the woken thread would block on it.
     fn unlock_and_wake(&self, mut state: MutexGuard<State>) {
-        match state.schedule.next_wakeup() {
+        let wakeup = state.schedule.next_wakeup();
+        self.has_awake_helper.store(state.schedule.has_awake_helper(), Ordering::Relaxed);
+        match wakeup {
             Some(Wakeup::Sleeper(thread)) => {
                 drop(state);
                 self.sleepers[thread].notify_one();

@@ -199,6 +199,10 @@ impl Schedule {
         self.allows_helpers
     }
 
+    pub(super) fn has_awake_helper(&self) -> bool {
+        self.awake_helpers > 0
+    }
+
     pub(super) fn is_asleep(&self, thread: usize) -> bool {
         self.is_asleep[thread]
     }
@@ -227,7 +231,7 @@ impl Schedule {
         if thread == MAIN_THREAD {
             self.is_main_polling = true;
             // Helpers can take the tasks ahead, but not the main task.
-            let has_helpers = self.awake_helpers > 0;
+            let has_helpers = self.has_awake_helper();
             if self.main_position.take_if(|ahead| *ahead == 0 || has_helpers).is_some() {
                 return MAIN_TASK;
             }

@@ -1,10 +1,12 @@
-//! The state shared by the two threads of a connection: its [`ConnectionRelay`], each side's
+//! The state shared by the two tasks of a connection: its [`ConnectionRelay`], each side's
 //! progress in closing, and the wakers.
 
-use bytes::BytesMut;
+use crate::net::encryption::ClientStream;
+use bytes::{Buf, BytesMut};
 use runtime::clock::Clock;
+use runtime::threads::has_awake_helper;
 use std::io::{self, ErrorKind};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::task::{Context, Poll, Waker};
 use tls::VerifiedPeerCertificate;
 use tokio::io::ReadBuf;
@@ -21,6 +23,10 @@ pub(super) struct Mailbox(Mutex<State>);
 #[derive(Default)]
 struct State {
     relay: ConnectionRelay,
+    /// The socket's task owns it.
+    stream: Weak<ClientStream>,
+    /// The socket's task has taken output that it has not written yet.
+    is_writing: bool,
     handshake: Option<HandshakeOutcome>,
     server: ServerSideConnectionState,
     /// The client has closed its write side.
@@ -68,14 +74,18 @@ impl Mailbox {
         Poll::Ready(())
     }
 
+    /// Leaves the writing to the socket's task only if that can run on another thread, or if the
+    /// socket is full.
     pub(super) fn deliver(&self, output: &mut BytesMut, permit: Option<ReadPermit>) -> SendResult {
         let mut state = self.lock();
         if state.has_output_ended {
             return SendResult::Broken;
         }
+
+        let needs_flush = !output.is_empty() && !has_awake_helper() && state.write_through(output);
         let before = output.len();
         let result = state.relay.deliver(output, permit);
-        wake_client(state, output.len() < before);
+        wake_client(state, needs_flush || output.len() < before);
         result
     }
 
@@ -140,6 +150,10 @@ impl Mailbox {
         wake_server(state, true);
     }
 
+    pub(super) fn share_stream(&self, stream: &Arc<ClientStream>) {
+        self.lock().stream = Arc::downgrade(stream);
+    }
+
     /// Handles bytes read from the socket.
     pub(super) fn receive(
         &self,
@@ -173,6 +187,7 @@ impl Mailbox {
         if output.is_empty() {
             state.relay.take_output(output);
         }
+        state.is_writing = !output.is_empty();
         let result = (state.server, state.relay.wants_input() && !state.has_input_ended);
         wake_server(state, frees_capacity);
         result
@@ -198,6 +213,19 @@ impl Mailbox {
 }
 
 impl State {
+    /// Writes as much as the socket accepts, unless earlier output is pending. Returns whether the
+    /// socket's task must flush it. That task also gets any error, when it writes the rest.
+    fn write_through(&self, output: &mut BytesMut) -> bool {
+        let is_next = !self.is_writing && !self.relay.has_output();
+        let Some(stream) = self.stream.upgrade().filter(|_| is_next) else { return false };
+        while !output.is_empty()
+            && let Ok(written @ 1..) = stream.try_write(output)
+        {
+            output.advance(written);
+        }
+        matches!(*stream, ClientStream::Secure(_))
+    }
+
     fn park_server<T>(&mut self, context: &Context<'_>) -> Poll<T> {
         self.server_waker = Some(context.waker().clone());
         Poll::Pending
@@ -218,5 +246,40 @@ fn wake_client(mut state: MutexGuard<'_, State>, should_wake: bool) {
     drop(state);
     if let Some(waker) = waker {
         waker.wake();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncReadExt;
+    use tokio::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn reply_bypasses_the_relay_only_if_no_earlier_one_is_pending() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let stream = Arc::new(ClientStream::Plain(listener.accept().await.unwrap().0));
+        stream.tcp().writable().await.unwrap();
+        let mailbox = Mailbox::default();
+        let deliver = |reply: &str| mailbox.deliver(&mut BytesMut::from(reply), None);
+        let context = Context::from_waker(Waker::noop());
+        let take_output = || {
+            let mut output = BytesMut::new();
+            mailbox.exchange(&context, &mut output);
+            output
+        };
+
+        deliver("a");
+        mailbox.share_stream(&stream);
+        deliver("b");
+        assert_eq!(take_output(), "ab");
+        deliver("c");
+        assert_eq!(take_output(), "c");
+        assert_eq!(take_output(), "");
+
+        assert_eq!(deliver("d"), SendResult::All);
+        assert_eq!(take_output(), "");
+        assert_eq!(client.read_u8().await.unwrap(), b'd');
     }
 }

@@ -10,12 +10,11 @@ use runtime::clock::Clock;
 use runtime::threads::spawn_parallel;
 use std::cell::RefCell;
 use std::future::poll_fn;
-use std::io::{self, ErrorKind, IoSlice};
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll, ready};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use zookeeper_member::{PublishedNodes, WriteDecoder};
@@ -73,6 +72,8 @@ impl SocketThreads {
                 }
             };
 
+            let stream = Arc::new(stream);
+            mailbox_end.0.share_stream(&stream);
             let mut connection = ClientThreadSocket {
                 stream,
                 mailbox_end,
@@ -101,7 +102,7 @@ impl Drop for ClientThreadMailboxEnd {
 }
 
 struct ClientThreadSocket {
-    stream: ClientStream,
+    stream: Arc<ClientStream>,
     mailbox_end: ClientThreadMailboxEnd,
     published: Arc<RwLock<PublishedNodes>>,
     clock: Clock,
@@ -218,74 +219,13 @@ impl ClientThreadSocket {
     }
 }
 
-impl ClientStream {
-    fn tcp(&self) -> &TcpStream {
-        match self {
-            ClientStream::Plain(socket) => socket,
-            ClientStream::Secure(tls_stream) => tls_stream.socket(),
-        }
-    }
-
-    fn poll_read(
-        &mut self,
-        context: &mut Context<'_>,
-        buffer: &mut [u8],
-    ) -> Poll<io::Result<usize>> {
-        match self {
-            ClientStream::Plain(socket) => {
-                let mut buffer = ReadBuf::new(buffer);
-                Pin::new(socket).poll_read(context, &mut buffer).map_ok(|()| buffer.filled().len())
-            }
-            ClientStream::Secure(tls_stream) => loop {
-                ready!(tls_stream.poll_read_ready(context))?;
-                match tls_stream.try_read(buffer) {
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    read => return Poll::Ready(read),
-                }
-            },
-        }
-    }
-
-    fn poll_write(&mut self, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        match self {
-            ClientStream::Plain(socket) => Pin::new(socket).poll_write(context, bytes),
-            ClientStream::Secure(tls_stream) => loop {
-                ready!(tls_stream.poll_write_ready(context))?;
-                match tls_stream.try_write_vectored(&[IoSlice::new(bytes)]) {
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    written => return Poll::Ready(written),
-                }
-            },
-        }
-    }
-
-    fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self {
-            ClientStream::Plain(_) => Poll::Ready(Ok(())),
-            ClientStream::Secure(tls_stream) => tls_stream.poll_write_ready(context),
-        }
-    }
-
-    /// Flushes, then shuts down the write side.
-    fn poll_shutdown(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if let ClientStream::Secure(tls_stream) = self {
-            tls_stream.shutdown_write();
-            ready!(tls_stream.poll_write_ready(context))?;
-        }
-        Poll::Ready(
-            rustix::net::shutdown(self.tcp(), rustix::net::Shutdown::Write)
-                .map_err(io::Error::from),
-        )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::assemble::tree_settings;
     use crate::config::Config;
     use std::time::Duration;
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncWriteExt, ReadBuf};
     use tokio::net::TcpListener;
     use zookeeper_member::{Connections, SendResult, Settings};
 
@@ -320,7 +260,7 @@ mod tests {
         let mailbox = Arc::new(Mailbox::default());
         mailbox.deliver(&mut BytesMut::from("reply"), None);
         let mut connection = ClientThreadSocket {
-            stream: ClientStream::Plain(socket),
+            stream: Arc::new(ClientStream::Plain(socket)),
             mailbox_end: ClientThreadMailboxEnd(mailbox.clone()),
             published: Arc::new(RwLock::new(published_nodes())),
             clock: Clock::new(),

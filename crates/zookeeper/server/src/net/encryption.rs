@@ -20,7 +20,7 @@ const HANDSHAKE_RECORD_TYPE: u8 = 22;
 /// Timeout for a new client to finish the TLS handshake or send its first plaintext bytes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A client's socket, on the thread that serves it.
+/// A client's socket.
 pub(crate) enum ClientStream {
     Plain(TcpStream),
     Secure(Box<EncryptedSocket>),

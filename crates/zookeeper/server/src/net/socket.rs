@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tls::EncryptedSocket;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
 /// A plain or TLS socket.
@@ -136,4 +136,23 @@ impl AsyncWrite for &ClientOrPeerSocket {
         self.shutdown_write();
         Poll::Ready(Ok(()))
     }
+}
+
+/// Calls `read` for up to `capacity` bytes. A short read has drained the socket, so clear its
+/// readiness as tokio's `poll_read` does. That saves a failing system call.
+pub(crate) fn try_read_plain(
+    socket: &TcpStream,
+    capacity: usize,
+    read: impl FnOnce() -> io::Result<usize>,
+) -> io::Result<usize> {
+    let mut result = Err(ErrorKind::WouldBlock.into());
+    let _ = socket.try_io(Interest::READABLE, || {
+        result = read();
+        if matches!(result, Ok(read @ 1..) if read < capacity) {
+            Err(ErrorKind::WouldBlock.into())
+        } else {
+            Ok(())
+        }
+    });
+    result
 }

@@ -1,14 +1,12 @@
 //! The socket of a link. `quorate dev` can simulate a partition on an outgoing connection, which
 //! blocks all its traffic.
 
-use crate::net::socket::ClientOrPeerSocket;
+use crate::net::socket::{ClientOrPeerSocket, try_read_plain};
 use bytes::BytesMut;
 use runtime::cuts::{CutSwitch, switch};
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
-use tokio::io::Interest;
-use tokio::net::TcpStream;
 
 /// Allocation size of the read buffer.
 pub(super) const READ_BYTES: usize = 64 << 10;
@@ -64,7 +62,10 @@ impl PartitionableSocket {
     pub(crate) fn try_read_buf(&self, buffer: &mut BytesMut) -> io::Result<usize> {
         self.check_partition()?;
         let socket = match self.socket()? {
-            ClientOrPeerSocket::Plain(socket) => return try_read_plain(socket, buffer),
+            ClientOrPeerSocket::Plain(socket) => {
+                let capacity = buffer.capacity() - buffer.len();
+                return try_read_plain(socket, capacity, || socket.try_read_buf(buffer));
+            }
             socket => socket,
         };
         // Decrypted data has to be copied anyway.
@@ -107,22 +108,6 @@ impl Drop for PartitionableSocket {
             switch.close(socket);
         }
     }
-}
-
-/// A short read has drained the socket, so clear its readiness as tokio's `poll_read` does. That
-/// saves a failing system call.
-fn try_read_plain(socket: &TcpStream, buffer: &mut BytesMut) -> io::Result<usize> {
-    let capacity = buffer.capacity() - buffer.len();
-    let mut result = Err(ErrorKind::WouldBlock.into());
-    let _ = socket.try_io(Interest::READABLE, || {
-        result = socket.try_read_buf(buffer);
-        if matches!(result, Ok(read @ 1..) if read < capacity) {
-            Err(ErrorKind::WouldBlock.into())
-        } else {
-            Ok(())
-        }
-    });
-    result
 }
 
 /// Reads more data into `buffer`. EOF is an error.
