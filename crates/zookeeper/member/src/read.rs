@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::BytesMut;
 use znodes::{Access, ErrorCode, OpResponse, QueryOp, ReadableNode, Response, Stat};
 use zookeeper_wire::client::{
-    RequestBody, encode_added_watch, encode_children, encode_data, encode_header,
+    RequestBody, encode_added_watch, encode_children_of, encode_data, encode_header,
     encode_multi_read, encode_reply,
 };
 use zookeeper_wire::opcode;
@@ -198,7 +198,7 @@ impl Reader<'_> {
         let (content_bytes, list_bytes) = content_sizes(opcode::GET_CHILDREN, node);
         self.out.counters.mntr.read_per_namespace.record_read(path, content_bytes);
         self.reply_within_limit(STAT_BYTES + list_bytes, |out| {
-            encode_children(xid, view.zxid, op, node.children(), &node.stat(), out)
+            encode_children_of(xid, view.zxid, op, node, out)
         });
     }
 

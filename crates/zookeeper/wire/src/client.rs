@@ -15,8 +15,8 @@ mod request;
 pub use connect::{ConnectRequest, ConnectResponse};
 pub use incoming::{FrameFromServer, ReplyBody, decode};
 pub use reply::{
-    encode_added_watch, encode_children, encode_data, encode_event, encode_header,
-    encode_multi_read, encode_reply, encode_sasl, encode_sasl_failure,
+    encode_added_watch, encode_children, encode_children_of, encode_data, encode_event,
+    encode_header, encode_multi_read, encode_reply, encode_sasl, encode_sasl_failure,
 };
 pub use request::{RequestBody, RequestWithHeader};
 pub use znodes::Reconfig;

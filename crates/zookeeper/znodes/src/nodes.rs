@@ -260,6 +260,16 @@ impl Nodes {
         core::iter::successors(self.link(first), |node| self.link(node.next))
     }
 
+    /// The names of a node's children, newest first.
+    pub(crate) fn child_names(&self, slot: NodeSlot) -> impl Iterator<Item = &str> {
+        // Searching each path for its last slash would take longer than the listing.
+        let prefix_len = (slot != ROOT).then(|| self.get(slot).path.len() + 1);
+        self.children(slot).map(move |child| match prefix_len {
+            Some(len) => &child.path[len..],
+            None => crate::path::name(&child.path),
+        })
+    }
+
     pub(crate) fn first_child(&self, slot: NodeSlot) -> Option<NodeSlot> {
         Some(self.get(slot).first_child).filter(|&slot| slot != NONE)
     }

@@ -1,13 +1,13 @@
 //! Reads (Java: `FinalRequestProcessor`).
 
-use crate::nodes::{NodeSlot, ROOT};
-use crate::path::name;
+use crate::nodes::NodeSlot;
 use crate::{
     Access, Acl, ClientInfo, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, Query, QueryOp,
     Response, Stat, Tree, sizes,
 };
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use bytes::Bytes;
 use core::ops::Bound;
 
 /// Opcodes in multiRead results.
@@ -34,11 +34,12 @@ impl<'a> ReadableNode<'a> {
 
     /// The names of the node's children.
     pub fn children(self) -> impl Iterator<Item = &'a str> {
-        let nodes = &self.tree.nodes;
-        let prefix_len = (self.slot != ROOT).then(|| nodes.get(self.slot).path.len() + 1);
-        nodes.children(self.slot).map(move |child| {
-            prefix_len.map_or_else(|| name(&child.path), |len| &child.path[len..])
-        })
+        self.tree.nodes.child_names(self.slot)
+    }
+
+    /// Those names as jute strings, if the list is long enough to be kept for the next request.
+    pub fn encoded_children(self) -> Option<Bytes> {
+        self.tree.nodes.encoded_children(self.slot)
     }
 
     /// Total length of those names, in constant time.

@@ -82,6 +82,27 @@ fn replies_are_measured_before_they_are_built() {
 }
 
 #[test]
+fn kept_list_of_children_is_sent_like_any_other() {
+    let mut harness = Harness::new();
+    let id = harness.client();
+    let name = "n".repeat(70_000);
+    harness.commit_write(id, create(&format!("/{name}"), ""));
+    for xid in [1, 2] {
+        let read = QueryOp::GetChildren { path: "/".into() };
+        harness.call(id, &RequestWithHeader::read(xid, read, false));
+        let [FrameFromServer::Reply { reply: Ok(ReplyBody::Response(response)), .. }] =
+            &harness.receive(id)[..]
+        else {
+            panic!("expected one reply");
+        };
+        let expected = [name.as_str(), "zookeeper"];
+        assert!(
+            matches!(response, znodes::OpResponse::Children { children, .. } if *children == expected)
+        );
+    }
+}
+
+#[test]
 fn multi_has_results_only_on_the_server_that_responds() {
     for (is_awaited, results) in [(true, 2), (false, 0)] {
         let mut harness = Harness::new();

@@ -57,6 +57,22 @@ pub fn encode_children<'a>(
     });
 }
 
+/// Like [`encode_children`], for a node of the tree.
+pub fn encode_children_of(
+    xid: i32,
+    zxid: i64,
+    op: i32,
+    node: ReadableNode<'_>,
+    out: &mut BytesMut,
+) {
+    reply(xid, zxid, 0, out, |writer| {
+        children(node, writer);
+        if op == opcode::GET_CHILDREN2 {
+            writer.stat(&node.stat());
+        }
+    });
+}
+
 /// Encodes a multiRead reply from borrowed nodes. Each read has its opcode: getData or getChildren.
 pub fn encode_multi_read(
     xid: i32,
@@ -79,8 +95,7 @@ pub fn encode_multi_read(
                 writer.buffer(node.data());
                 writer.stat(&node.stat());
             } else {
-                writer.int(node.stat().num_children);
-                node.children().for_each(|name| writer.string(name));
+                children(node, writer);
             }
         }
         MultiHeader::END.write(writer);
@@ -120,6 +135,14 @@ fn reply(xid: i32, zxid: i64, err: i32, out: &mut BytesMut, record: impl FnOnce(
             record(writer);
         });
     });
+}
+
+fn children(node: ReadableNode<'_>, writer: &mut Writer) {
+    writer.int(node.stat().num_children);
+    match node.encoded_children() {
+        Some(names) => writer.raw(&names),
+        None => node.children().for_each(|name| writer.string(name)),
+    }
 }
 
 fn record(op: i32, body: &OpResponse, writer: &mut Writer) {

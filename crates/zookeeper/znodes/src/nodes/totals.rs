@@ -1,14 +1,20 @@
 //! Sums over many nodes. A small request can ask for the same sum again and again, so the large
 //! ones are stored, and updated with every change. Small ones are computed, which keeps a node
-//! small.
+//! small. The last long list of children is kept too, because all watchers of a node request it
+//! after each change.
 
 use super::{NONE, NodeSlot, Nodes};
 use crate::path::name;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use bytes::Bytes;
+use core::cell::RefCell;
+use core::ops::RangeInclusive;
 
 /// Minimum number of children or descendants for which a sum is stored.
 const STORED_NODES_MIN: u32 = 64;
+/// Encoded size of a list of children that is kept.
+const KEPT_LIST_BYTES: RangeInclusive<usize> = 64 << 10..=8 << 20;
 
 #[derive(Default)]
 pub(super) struct Totals {
@@ -16,6 +22,8 @@ pub(super) struct Totals {
     child_name_bytes: BTreeMap<NodeSlot, usize>,
     /// Bytes of data in a subtree, for the large ones that a quota has measured.
     subtree_bytes: BTreeMap<NodeSlot, i64>,
+    /// The last result of [`Nodes::encoded_children`], until its node's children change.
+    kept_list: RefCell<Option<(NodeSlot, Bytes)>>,
 }
 
 /// A large subtree that a traversal is inside of.
@@ -31,6 +39,26 @@ impl Nodes {
     pub(crate) fn child_name_bytes(&self, slot: NodeSlot) -> usize {
         let stored = self.totals.child_name_bytes.get(&slot).copied();
         stored.unwrap_or_else(|| self.children(slot).map(|child| name(&child.path).len()).sum())
+    }
+
+    /// See [`crate::ReadableNode::encoded_children`].
+    pub(crate) fn encoded_children(&self, slot: NodeSlot) -> Option<Bytes> {
+        let bytes = 4 * self.get(slot).children as usize + self.child_name_bytes(slot);
+        if !KEPT_LIST_BYTES.contains(&bytes) {
+            return None;
+        }
+
+        let mut kept = self.totals.kept_list.borrow_mut();
+        kept.take_if(|(parent, _)| *parent != slot);
+        let (_, list) = kept.get_or_insert_with(|| {
+            let mut list = Vec::with_capacity(bytes);
+            for name in self.child_names(slot) {
+                list.extend_from_slice(&(name.len() as u32).to_be_bytes());
+                list.extend_from_slice(name.as_bytes());
+            }
+            (slot, list.into())
+        });
+        Some(list.clone())
     }
 
     /// Bytes of data in the subtree at `top`. Only the first call visits every node.
@@ -78,6 +106,7 @@ impl Nodes {
         let node = self.slots.get(slot as usize);
         let parent = node.parent;
         let data_length = node.data_length();
+        self.totals.kept_list.get_mut().take_if(|(slot, _)| *slot == parent);
         if self.get(parent).children == STORED_NODES_MIN {
             let total = self.child_name_bytes(parent);
             self.totals.child_name_bytes.insert(parent, total);
@@ -89,6 +118,7 @@ impl Nodes {
 
     /// Called after a node was unlinked from `parent`.
     pub(super) fn count_removed(&mut self, parent: NodeSlot, path: &str, data_length: usize) {
+        self.totals.kept_list.get_mut().take_if(|(slot, _)| *slot == parent);
         if self.get(parent).children == STORED_NODES_MIN - 1 {
             self.totals.child_name_bytes.remove(&parent);
         } else if let Some(total) = self.totals.child_name_bytes.get_mut(&parent) {
@@ -110,6 +140,29 @@ mod tests {
     fn node(path: &str, data_length: u64) -> Node {
         let data = vec![0; data_length as usize];
         Node::new(path.into(), Some(&data), StoredStat::default(), AclKey::OPEN)
+    }
+
+    #[test]
+    fn long_list_is_encoded_once_for_each_change() {
+        let mut nodes = Nodes::new(0, node("/", 0));
+        let long = "n".repeat(70_000);
+        let parents = ["/a", "/b"].map(|parent| {
+            let slot = nodes.insert(node(parent, 0), ROOT);
+            nodes.insert(node(&format!("{parent}/{long}"), 0), slot);
+            slot
+        });
+        let list = |nodes: &Nodes, slot| nodes.encoded_children(slot).expect("list is long");
+        let first = list(&nodes, parents[0]);
+        assert_eq!(first, [&70_000_u32.to_be_bytes(), long.as_bytes()].concat());
+        assert_eq!(list(&nodes, parents[0]).as_ptr(), first.as_ptr());
+        assert_eq!(nodes.encoded_children(ROOT), None);
+
+        let added = nodes.insert(node("/a/x", 0), parents[0]);
+        assert_eq!(list(&nodes, parents[0]), [b"\0\0\0\x01x", &first[..]].concat());
+        assert_eq!(list(&nodes, parents[1]), first);
+        list(&nodes, parents[0]);
+        nodes.remove(added);
+        assert_eq!(list(&nodes, parents[0]), first);
     }
 
     #[test]
