@@ -1,11 +1,11 @@
-//! Finds the record of a revision within a segment, with 12 bytes of memory per record.
+//! Finds the record of a revision within a segment, with about 13 bytes of memory per record.
 
 use keyspace::Revision;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Maximum number of records per chunk. A change copies the chunk if a reader shares it.
-const CHUNK_RECORDS_MAX: usize = 512;
+/// Maximum number of records per chunk. A search of a larger chunk misses the CPU cache more often.
+const CHUNK_RECORDS_MAX: usize = 64;
 
 /// The position of a record in its segment.
 #[derive(Clone, PartialEq, Eq, Debug)]
