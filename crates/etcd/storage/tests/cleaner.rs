@@ -13,7 +13,7 @@ use etcd_storage::{
 use keyspace::{
     Command, CompactRequest, DeleteRangeRequest, PutRequest, Query, RangeRequest, ValueStore,
 };
-use storage::Disk;
+use storage::{Disk, Reserve};
 
 pub(crate) const DIR: &str = "data/keyspace.data";
 pub(crate) const MANIFEST: &str = "data/keyspace.data/manifest";
@@ -156,6 +156,33 @@ fn cleaner_needs_one_segment_of_space_and_syncs_each_step() {
         }
     }
     assert!(copies > 3 && segment_bytes(&disk) < before / 3);
+}
+
+#[test]
+fn cleaner_starts_with_small_merges_on_a_nearly_full_disk() {
+    let disk = MemoryDisk::new();
+    let reserve_dir = tempfile::tempdir().unwrap();
+    let mut store = open(&Reserve::open(reserve_dir.path()).protect(disk.disk()));
+    // Two fifths of each segment stay live, so two neighbors fit in one.
+    for key in 0..100 {
+        put(&mut store, key, vec![0; 400]);
+        put(&mut store, "overwritten", vec![0; 600]);
+    }
+    flush(&mut store);
+    compact(&mut store);
+    let expected = observable_state(&store.machine);
+    let before = segment_bytes(&disk);
+
+    let clean = || store.machine.values().file().clean(CleaningGoal::Sparse, u64::MAX).unwrap();
+    let names = segments(&disk);
+    disk.leave_free(SEGMENT_BYTES / 8);
+    assert!((0..20).all(|_| clean() == CleaningStep::OutOfSpace));
+    assert_eq!(segments(&disk), names);
+
+    disk.leave_free(SEGMENT_BYTES * 6 / 10);
+    assert!((0..30).any(|_| clean() == CleaningStep::Done));
+    assert!(segment_bytes(&disk) < before * 6 / 10);
+    assert_eq!(observable_state(&store.machine), expected);
 }
 
 #[test]

@@ -32,9 +32,17 @@ struct State {
     /// Number of mutating operations performed.
     operations: u64,
     fail_syncs: bool,
+    /// Maximum total size of the files that have a name.
+    capacity: Option<usize>,
     bytes_read: u64,
     /// The bytes that each sync has covered.
     sync_sizes: Vec<usize>,
+}
+
+impl State {
+    fn used_bytes(&self) -> usize {
+        self.names.values().map(|&file| self.files[file].current.len()).sum()
+    }
 }
 
 #[derive(Clone, Default)]
@@ -101,6 +109,12 @@ impl MemoryDisk {
     /// Makes all subsequent syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.state().fail_syncs = true;
+    }
+
+    /// Shrinks the disk, so that it has only this many bytes free.
+    pub(crate) fn leave_free(&self, bytes: usize) {
+        let mut state = self.state();
+        state.capacity = Some(state.used_bytes() + bytes);
     }
 
     /// Total number of bytes read.
@@ -390,6 +404,11 @@ impl DiskFile for MemoryFile {
 
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.disk.begin_mutation()?;
+        let length = state.files[self.file].current.len();
+        let growth = (offset as usize + data.len()).saturating_sub(length);
+        if state.capacity.is_some_and(|capacity| state.used_bytes() + growth > capacity) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let contents = &mut state.files[self.file];
         put(Arc::make_mut(&mut contents.current), offset as usize, data);
         contents.writes.push((offset as usize, data.to_vec()));

@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A merge takes neighbors whose live records fit in one segment, so it needs no more free space
-//! than that. Flushes run between its steps. Whatever they remove meanwhile is marked as removed in
-//! the new segment.
+//! than that. If the disk has less, smaller merges make room for the larger ones. Flushes run between
+//! the steps of a merge. Whatever they remove meanwhile is marked as removed in the new segment.
 
 use super::commit::Commit;
 use super::error::DataError;
@@ -41,14 +41,24 @@ pub enum CleaningStep {
     Copied(u64),
     /// Segments were replaced, which frees this many bytes once no reader holds them.
     Freed(u64),
-    /// The merge was abandoned, because the disk is full.
+    /// The merge was abandoned, because the disk is full. The next one is smaller, if possible.
     OutOfSpace,
 }
 
+/// The state of the cleaner between two steps.
+#[derive(Default)]
+pub(super) struct Cleaner {
+    merge: Option<Merge>,
+    /// An estimate of the free space, from when a merge has not fit until the cleaning is done.
+    room_bytes: Option<u64>,
+}
+
 /// A merge in progress.
-pub(super) struct Merge {
+struct Merge {
     /// The numbers of the segments to replace.
     sources: Vec<u64>,
+    /// The expected size of the output.
+    live_bytes: u64,
     /// The revision from which records remain to be copied.
     next: Revision,
     /// `None` until a record is copied.
@@ -65,27 +75,35 @@ impl DataFile {
     /// Runs one step of the cleaner, which copies about `bytes_max` at most. Call it on the thread
     /// that flushes.
     pub fn clean(&self, goal: CleaningGoal, bytes_max: u64) -> Result<CleaningStep, DataError> {
-        let mut pending = self.merge();
+        let mut cleaner = self.cleaner();
         if self.is_replaced() {
-            *pending = None;
+            cleaner.merge = None;
             self.remove_files()?;
             return Ok(CleaningStep::Done);
         }
-        let Some(merge) =
-            pending.take().map_or_else(|| self.plan(goal), |merge| Ok(Some(merge)))?
-        else {
+        if cleaner.merge.is_none() {
+            cleaner.merge = self.plan(goal, cleaner.room_bytes.unwrap_or(u64::MAX))?;
+        }
+        let Some(merge) = cleaner.merge.take() else {
+            cleaner.room_bytes = None;
             return Ok(CleaningStep::Done);
         };
+        let live_bytes = merge.live_bytes;
 
         // The reserve is for the WAL and for flushes, which cannot be abandoned.
         let mut output_path = None;
         match without_reserve(|| self.copy(merge, bytes_max, &mut output_path)) {
             (Ok(Copied::Part(merge, bytes)), _) => {
-                *pending = Some(merge);
+                cleaner.merge = Some(merge);
                 Ok(CleaningStep::Copied(bytes))
             }
-            (Ok(Copied::All(sources, output)), _) => self.replace(&sources, output),
+            (Ok(Copied::All(sources, output)), _) => {
+                let freed_bytes = self.replace(&sources, output)?;
+                cleaner.room_bytes = cleaner.room_bytes.map(|bytes| bytes + freed_bytes);
+                Ok(CleaningStep::Freed(freed_bytes))
+            }
             (Err(_), true) => {
+                cleaner.room_bytes = Some(live_bytes / 2);
                 output_path.map_or(Ok(()), |path| names::remove(self.disk(), &path))?;
                 Ok(CleaningStep::OutOfSpace)
             }
@@ -100,9 +118,10 @@ impl DataFile {
         !retired.is_empty()
     }
 
-    fn plan(&self, goal: CleaningGoal) -> Result<Option<Merge>, DataError> {
+    fn plan(&self, goal: CleaningGoal, room_bytes: u64) -> Result<Option<Merge>, DataError> {
         let commit = self.commit();
-        let Some(run) = choose(&commit.segments, goal, self.segment_bytes(&commit)) else {
+        let Some(run) = choose(&commit.segments, goal, self.segment_bytes(&commit), room_bytes)
+        else {
             return Ok(None);
         };
         let sources = &commit.segments[run];
@@ -116,8 +135,9 @@ impl DataFile {
                 self.write_commit(writer, commit, &Delta::default())
             })?;
         }
+        let live_bytes = sources.iter().map(|source| source.live_bytes()).sum();
         let sources = sources.iter().map(|source| source.meta.number).collect();
-        Ok(Some(Merge { sources, next: Revision::default(), output: None }))
+        Ok(Some(Merge { sources, live_bytes, next: Revision::default(), output: None }))
     }
 
     fn copy(
@@ -153,11 +173,8 @@ impl DataFile {
     }
 
     /// Commits `output` in place of the segments with these numbers, and removes their files.
-    fn replace(
-        &self,
-        sources: &[u64],
-        mut output: Option<Segment>,
-    ) -> Result<CleaningStep, DataError> {
+    /// Returns the number of bytes that this frees.
+    fn replace(&self, sources: &[u64], mut output: Option<Segment>) -> Result<u64, DataError> {
         let mut freed_bytes = 0;
         self.update(|writer, commit| {
             if let Some(output) = &mut output {
@@ -192,7 +209,7 @@ impl DataFile {
             }
             Ok(())
         })?;
-        Ok(CleaningStep::Freed(freed_bytes))
+        Ok(freed_bytes)
     }
 }
 
@@ -203,11 +220,13 @@ fn run_of(commit: &Commit, numbers: &[u64]) -> Range<usize> {
     start..start + numbers.len()
 }
 
-/// Chooses the neighbors to merge next, into a segment of at most `segment_bytes`.
+/// Chooses the neighbors to merge next, into a segment of at most `segment_bytes`. If no merge fits
+/// in `room_bytes`, chooses the smallest one that frees space.
 fn choose(
     segments: &[Arc<Segment>],
     goal: CleaningGoal,
     segment_bytes: u64,
+    room_bytes: u64,
 ) -> Option<Range<usize>> {
     let small_bytes = segment_bytes / SMALL_SEGMENT_DIVISOR;
     let is_small = |segment: &Segment| segment.meta.is_sealed && segment.meta.bytes() < small_bytes;
@@ -225,18 +244,24 @@ fn choose(
         segment.locations.live_bytes() * 1024 / segment.meta.records_bytes.max(1)
     };
     let sparse = (0..segments.len()).filter(|position| is_sparse(&segments[*position]));
+    let cost = |segment: &Segment| {
+        let excess_bytes = segment.live_bytes().saturating_sub(room_bytes);
+        (excess_bytes, live_share(segment), segment.live_bytes())
+    };
+    let is_small_pair = |pair: &[Arc<Segment>]| {
+        pair.iter().all(|segment| is_small(segment))
+            && pair[0].live_bytes() + pair[1].live_bytes() <= room_bytes
+    };
     let start = sparse
-        .min_by_key(|position| (live_share(&segments[*position]), segments[*position].live_bytes()))
-        .or_else(|| {
-            segments.windows(2).position(|pair| pair.iter().all(|segment| is_small(segment)))
-        })?;
+        .min_by_key(|position| cost(&segments[*position]))
+        .or_else(|| segments.windows(2).position(is_small_pair))?;
 
     let mut run = start..start + 1;
     let mut bytes = segments[start].live_bytes();
     // Dropping an empty segment must not depend on free space.
     let is_empty = bytes == 0;
     let mut joins = |neighbor: &Segment| {
-        let fits = !is_empty && bytes + neighbor.live_bytes() <= segment_bytes;
+        let fits = !is_empty && bytes + neighbor.live_bytes() <= segment_bytes.min(room_bytes);
         let joins = fits && (is_sparse(neighbor) || is_small(neighbor));
         bytes += if joins { neighbor.live_bytes() } else { 0 };
         joins

@@ -1,6 +1,6 @@
 //! An open data file: its latest commit, which readers share, and its single writer.
 
-use super::cleaner::Merge;
+use super::cleaner::Cleaner;
 use super::commit::{Commit, read_change};
 use super::directory::DataFileDir;
 use super::error::DataError;
@@ -27,7 +27,7 @@ pub(super) struct Shared {
     /// Whether this is, or once was, the member's active data file.
     was_activated: AtomicBool,
     /// Locked in this order.
-    merge: Mutex<Option<Merge>>,
+    cleaner: Mutex<Cleaner>,
     writer: Mutex<Writer>,
     latest: Mutex<Latest>,
     /// The removed segments that readers may still hold. Keeping them here makes the cleaner close
@@ -50,7 +50,7 @@ impl DataFile {
             generation,
             seed: Seed::of(dir.identity()),
             was_activated: AtomicBool::new(false),
-            merge: Mutex::default(),
+            cleaner: Mutex::default(),
             writer: Mutex::new(writer),
             latest: Mutex::new(latest),
             retired: Mutex::default(),
@@ -163,8 +163,8 @@ impl DataFile {
         self.0.dir.disk()
     }
 
-    pub(super) fn merge(&self) -> MutexGuard<'_, Option<Merge>> {
-        self.0.merge.lock().expect("merge lock poisoned")
+    pub(super) fn cleaner(&self) -> MutexGuard<'_, Cleaner> {
+        self.0.cleaner.lock().expect("cleaner lock poisoned")
     }
 
     pub(super) fn writer(&self) -> MutexGuard<'_, Writer> {
