@@ -64,7 +64,7 @@ impl ValueStore for CopyingStore {
     }
 
     fn put_repeated(&mut self, at: Revision, kv: KeyValue, previous: Revision) {
-        let Some(KeyChange::Put(previous)) = self.0.get(previous) else { panic!("{previous}") };
+        let Ok(KeyChange::Put(previous)) = self.0.get(previous) else { panic!("{previous}") };
         assert!(previous.value == kv.value);
         self.0.put(at, KeyChange::Put(KeyValue { value: previous.value, ..kv }));
     }
