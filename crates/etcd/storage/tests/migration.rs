@@ -114,7 +114,7 @@ fn corrupt_file_is_left_unchanged_and_can_be_salvaged() {
 
     let survey =
         SurveyedDirs::open(&layout, None, Disk::read_only).unwrap().unwrap().data_file.unwrap();
-    assert!(survey.verify().unwrap().is_some());
+    assert!(survey.verify().unwrap().unwrap().detail.contains("0.4.0 may salvage more"));
     let mut lost = Vec::new();
     let visit = &mut |_, change| {
         if let SurveyedChange::Lost(mark, _) = change {

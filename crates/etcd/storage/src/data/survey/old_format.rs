@@ -31,7 +31,9 @@ pub(super) fn verify(
 ) -> Result<(), DataError> {
     match LegacyFile::open(&survey.disk, path, survey.identity).and_then(|mut file| file.verify()) {
         Err(error) if error.damage().is_some() => {
-            findings.record(survey.disk.describe(path), error.to_string());
+            // redb's public API gives no access to the intact parts of a corrupt page.
+            let advice = "Quorate 0.4.0 may salvage more of a file in this earlier format";
+            findings.record(survey.disk.describe(path), format!("{error}. {advice}"));
             Ok(())
         }
         result => result,
