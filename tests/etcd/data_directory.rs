@@ -23,6 +23,9 @@ fn shell(member: &Member, script: &str) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
+const UNPACK_FORMAT_3: &str =
+    "rm -r m1; tar --no-same-owner -xf \"$RELEASES/etcd-b7e96573.tar.gz\"";
+
 /// Stops the member, runs a script, and starts the member.
 fn offline(member: &mut Member, script: &str) {
     signal(member.pid(), Signal::TERM);
@@ -120,7 +123,12 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
         ("echo placeholder > m1/member", "member is a file and holds no data"),
         ("mkdir m1/member; cp -a copy/snap m1/member", "but the rest is missing"),
         ("cp -a copy/* m1", "is a `member` directory"),
-        ("cp -a copy m1/member; cp backup.db m1/member/snap/db", "was replaced with a snapshot"),
+        ("cp -a copy m1/member; cp backup.db m1/member/snap/db", "member/snap/db/backup.db, which"),
+        ("cp -a copy m1/member; cp -r copy/snap/db m1/member/snap/db", "member/snap/db/db, which"),
+        (
+            "cp -a copy m1/member; rm -r m1/member/snap/db; cp backup.db m1/member/snap/db",
+            "member/snap/db, which does not match",
+        ),
         (
             "tar -xf \"$RELEASES/etcd-25df464.tar.gz\"; cp -a copy m1/member",
             "contains data of two members",
@@ -160,13 +168,16 @@ fn old_data_dirs_are_migrated() {
         assert_complete(member);
         member.set_flag("--wal-dir", wal_dir.as_deref());
         for script in
-            [unpack, format!("cd m1; {rollback}; test -f data/keyspace.data -a -f quorate")]
+            [unpack, format!("cd m1; {rollback}; test -d data/keyspace.data -a -f quorate")]
         {
             offline(member, &script);
             assert_complete(member);
             assert_eq!(shell(member, "ls -A m1"), "member");
         }
     }
+
+    offline(member, &format!("{UNPACK_FORMAT_3}; cd m1; {rollback}; test -f data/keyspace.data"));
+    assert_complete(member);
 }
 
 #[test]

@@ -308,7 +308,7 @@ fn invalid_restore_inputs_are_reported() {
         let to = corrupt.join(path.strip_prefix(&copies[0]).expect("path is inside the copy"));
         let mut bytes = fs::read(path).expect("read file");
         if to.starts_with(corrupt.join("member/snap")) {
-            bytes[4096..].fill(0xaa);
+            bytes.iter_mut().skip(512).for_each(|byte| *byte = 0xaa);
         }
         fs::create_dir_all(to.parent().expect("path has a parent")).expect("create directory");
         fs::write(to, bytes).expect("write file");
@@ -384,12 +384,11 @@ fn snapshot_restores_to_new_cluster() {
     let unstarted = quorate(&["to-etcd", new.members[2].data_dir().to_str().expect("UTF-8 path")]);
     assert!(stderr_text(&unstarted).contains("have yet to agree"), "{}", stderr_text(&unstarted));
 
-    // Releases that would ignore the skip refuse format 3.
-    let marker = new.members[2].data_dir().join("member/quorate");
-    let has_format = |format: u32| {
-        fs::read_to_string(&marker).is_ok_and(|text| text.contains(&format!("format {format}\n")))
-    };
-    assert!(has_format(3));
+    // Releases that would ignore the skip refuse format 4.
+    let dir = new.members[2].data_dir().join("member");
+    let marker = fs::read_to_string(dir.join("quorate")).expect("read the marker");
+    assert!(marker.contains("format 4\n"), "{marker}");
+    assert!(dir.join("restored").exists());
 
     // The last member starts after the others have served.
     new.members[..2].iter_mut().for_each(Member::spawn);
@@ -398,7 +397,7 @@ fn snapshot_restores_to_new_cluster() {
     new.members[2].spawn();
     new.wait_healthy();
     assert_eq!(assert_continues_above(&new, &expected), first);
-    wait("the directory to allow a rollback", || has_format(1));
+    wait("the restore to be complete", || !dir.join("restored").exists());
     assert_eq!(hashes(&new, revision_of(&expected)), old_hashes);
     assert!(
         client(&new.members[2], &format!("lease timetolive {lease} --keys")).contains("leased")

@@ -206,6 +206,28 @@ impl Cluster {
         self.wait_for_exit(members);
     }
 
+    /// Replaces an etcd member with an empty one of the same name and address, as the manual
+    /// describes. Returns once it is a voter.
+    pub fn replace(&mut self, member: usize) {
+        let name = self.name(member);
+        let others = self.all_but(&[member]);
+        self.stop(&[member]);
+        std::fs::remove_dir_all(self.members.dir(member)).expect("remove the data directory");
+
+        // A membership change is rejected until the voters have been connected for a while.
+        let peer_url = &self.members.etcd().members[member].peer;
+        for change in [format!("remove {name}"), format!("add {name} --peer-urls={peer_url}")] {
+            let command = format!("member {change}");
+            wait(&command, || self.try_run(&others, &command).status.success());
+        }
+        // The new member may request the membership from any peer. A read makes each apply it.
+        others.iter().for_each(|&other| drop(self.run(other, "get any")));
+
+        self.members.configure(member, "--initial-cluster-state", "existing");
+        self.start_all();
+        wait("the promotion", || !self.run(member, "member list -w json").contains("isLearner"));
+    }
+
     /// Waits until all running members serve, and returns the leader.
     pub fn wait_until_serving(&self) -> usize {
         for member in self.running() {

@@ -7,6 +7,8 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const BLOCK: usize = 4096;
+/// The names and extensions of [`Files::Data`].
+const DATA_NAMES: [&str; 6] = ["db", "segment", "manifest", "log", "wal", "snapshot"];
 
 /// The files that may be damaged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -28,9 +30,7 @@ pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Dam
         let files = files(dir);
         let path = &files[rng.below(files.len() as u64) as usize];
         let file_name = path.file_name().expect("file has a name").to_string_lossy().into_owned();
-        if eligible == Files::Data
-            && !file_name.split('.').any(|part| ["db", "log", "wal", "snapshot"].contains(&part))
-        {
+        if eligible == Files::Data && !file_name.split('.').any(|part| DATA_NAMES.contains(&part)) {
             continue;
         }
         // A running member may have removed the file.

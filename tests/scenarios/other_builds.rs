@@ -1,12 +1,14 @@
 //! Data directories, snapshots and clusters that are shared with the build in
 //! `QUORATE_OTHER_BINARY`: an earlier release, or this one for another architecture.
-//! `cargo xtask prove upgrades architectures` provides them.
+//! `cargo xtask prove upgrades architectures` provides them, and sets `QUORATE_OTHER_IS_SAME_RELEASE`
+//! for the latter.
 
 mod etcd;
 mod zookeeper;
 
-use crate::harness::{Cluster, Fault, Product, Spec, for_both_products};
+use crate::harness::{Cluster, Fault, Product, Spec, damage, for_both_products};
 use crate::support::wait;
+use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -34,8 +36,19 @@ fn from_the_other_build(product: Product) {
 }
 
 fn to_the_other_build(product: Product) {
-    data_opens_whole_after_a_kill(&mut prepare(product), &None, &other_build());
-    mixed_cluster_keeps_all_state(product, &None, &other_build());
+    let other = &other_build();
+    if opens_our_data(product) {
+        data_opens_whole_after_a_kill(&mut prepare(product), &None, other);
+        mixed_cluster_keeps_all_state(product, &None, other);
+    } else {
+        data_is_refused_unchanged(&mut prepare(product), other);
+        a_late_member_installs_a_snapshot(&mut prepare(product), &None, other);
+    }
+}
+
+/// Whether the other build opens a data directory of this one.
+fn opens_our_data(product: Product) -> bool {
+    product == Product::ZooKeeper || std::env::var_os("QUORATE_OTHER_IS_SAME_RELEASE").is_some()
 }
 
 fn other_build() -> Build {
@@ -80,6 +93,30 @@ fn data_opens_whole_after_a_kill(cluster: &mut Cluster, from: &Build, to: &Build
     assert_ne!(dump(cluster, 2), written);
 }
 
+fn data_is_refused_unchanged(cluster: &mut Cluster, old: &Build) {
+    start(cluster, &[0, 1, 2], &None);
+    write(cluster, 0, 0);
+    let written = dump(cluster, 0);
+    cluster.kill(&[0]);
+    let hasher = RandomState::new();
+    // The journal records the failed start.
+    let contents = |cluster: &Cluster| -> Vec<_> {
+        let paths = damage::files(&cluster.members.dir(0)).into_iter();
+        let paths = paths.filter(|path| !path.ends_with("journal"));
+        paths.map(|path| (hasher.hash_one(std::fs::read(&path).unwrap()), path)).collect()
+    };
+    let before = contents(cluster);
+
+    cluster.members.set_build(0, old.clone());
+    cluster.spawn(&[0]);
+    cluster.wait_for_exit(&[0]);
+    assert!(cluster.log(0).contains("but this release supports formats up to"));
+    assert_eq!(contents(cluster), before);
+
+    start(cluster, &[0], &None);
+    assert_all_serve(cluster, &written);
+}
+
 fn members_are_replaced_one_at_a_time(cluster: &mut Cluster, from: &Build, to: &Build) {
     start(cluster, &[0, 1, 2], from);
     write(cluster, 0, 3);
@@ -119,10 +156,13 @@ fn documented_rollback_undoes_an_upgrade(product: Product) {
         write(cluster, round, round);
         let written = dump(cluster, round);
         for member in 0..3 {
-            if build.is_some() {
+            if build.is_none() {
+                cluster.stop(&[member]);
+            } else if opens_our_data(product) {
                 stop_and_prepare_rollback(cluster, member);
             } else {
-                cluster.stop(&[member]);
+                cluster.members.set_build(member, build.clone());
+                cluster.replace(member);
             }
             start(cluster, &[member], build);
         }

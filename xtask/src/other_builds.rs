@@ -31,7 +31,7 @@ pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
 pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf>) -> Stages {
     let mut stages = Stages::default();
     for (commit, is_rolling) in RELEASES.into_iter().rev().take(count) {
-        stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, is_rolling));
+        stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, is_rolling, &[]));
     }
     stages
 }
@@ -49,10 +49,15 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
     fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" ")))
         .and_then(|()| fs::set_permissions(&script, fs::Permissions::from_mode(0o755)))
         .with_context(|| format!("cannot write {}", script.display()))?;
-    test_with(own, &script, true)
+    test_with(own, &script, true, &[("QUORATE_OTHER_IS_SAME_RELEASE", "true")])
 }
 
-fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults> {
+fn test_with(
+    own: &Path,
+    other: &Path,
+    is_rolling: bool,
+    extra_variables: &[(&str, &str)],
+) -> Result<TestResults> {
     peers::fetch()?;
     let scenarios = if is_rolling {
         "scenarios::other_builds::"
@@ -62,7 +67,7 @@ fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults> 
     let filter = ["--ignored", "--test-threads=2", scenarios];
     let [own, other] = [own, other].map(Path::to_string_lossy);
     let variables = [(dist::BINARY_ENV, &*own), ("QUORATE_OTHER_BINARY", &*other)];
-    cargo_test(&crate::test::PROCESSES, &filter, &variables)
+    cargo_test(&crate::test::PROCESSES, &filter, &[&variables, extra_variables].concat())
 }
 
 /// Returns an unoptimized binary of `commit`, and builds it if necessary.

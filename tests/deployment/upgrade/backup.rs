@@ -109,9 +109,14 @@ fn rolling_upgrade_and_rollback_leave_no_gap(product: Product) {
 fn restart_as(cluster: &mut Cluster, build: Option<&Path>) {
     for member in cluster.all() {
         thread::sleep(STEP_DURATION);
-        cluster.stop(&[member]);
         cluster.members.set_build(member, build.map(Path::to_owned));
-        cluster.start_all();
+        // The earlier release cannot open etcd's data.
+        if cluster.product == Product::Etcd && build.is_some() {
+            cluster.replace(member);
+        } else {
+            cluster.stop(&[member]);
+            cluster.start_all();
+        }
     }
     thread::sleep(STEP_DURATION);
 }
