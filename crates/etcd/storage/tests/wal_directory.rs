@@ -10,8 +10,8 @@ use etcd_storage::{
 };
 use std::cell::Cell;
 use std::io;
+use storage::Disk;
 use storage::FileSystem;
-use storage::{Disk};
 
 const CACHE_SIZES: DataFileOptions =
     DataFileOptions { segment_bytes_min: 4 << 10, memory_bytes: 2_000 };
