@@ -16,6 +16,7 @@
 
 mod wire;
 
+pub(crate) use wire::key_value_bytes;
 pub use wire::{WireRow, etcd_row};
 
 use crate::history::KeyRevision;

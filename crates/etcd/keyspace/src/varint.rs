@@ -11,6 +11,11 @@ pub fn put_varint(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
+/// The size of a number's varint.
+pub(crate) fn varint_bytes(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
 /// Consumes a varint from the start of `row`. Returns `None` if it is truncated.
 pub fn take_varint(row: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
@@ -36,6 +41,7 @@ mod tests {
             let number = number >> shift;
             let mut row = Vec::new();
             put_varint(number, &mut row);
+            prop_assert_eq!(varint_bytes(number), row.len());
             prop_assert_eq!(take_varint(&mut &row[..row.len() - 1]), None);
             row.push(7);
             let mut rest = &row[..];

@@ -144,14 +144,14 @@ fn delete_reads_values_only_for_prev_kv() {
 
 #[test]
 fn measuring_reads_only_overwritten_or_newly_restored_values() {
-    // Returns the total value size at a revision and the number of reads needed to compute it.
+    // Returns the total encoded size at a revision and the number of reads needed to compute it.
     let measure = |machine: &mut Keyspace<CountingStore>, revision| {
         count_reads(machine, |machine| {
             let view = machine.read_view();
             let mut sum = 0;
             let (_, mut cursors) =
                 view.begin_chunked(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
-            view.measure(&mut cursors[0], &mut |_, bytes| sum += bytes).unwrap();
+            view.measure(&mut cursors[0], &mut |bytes| sum += bytes).unwrap();
             sum
         })
     };
@@ -159,13 +159,16 @@ fn measuring_reads_only_overwritten_or_newly_restored_values() {
     for (key, value) in [("a", "1"), ("b", "22"), ("c", ""), ("a", "4444")] {
         apply(&mut machine, Command::Put(put(key, value)));
     }
-    assert_eq!([0, 4, 0].map(|revision| measure(&mut machine, revision)), [(6, 0), (3, 1), (6, 0)]);
+    assert_eq!(
+        [0, 4, 0].map(|revision| measure(&mut machine, revision)),
+        [(37, 0), (34, 1), (37, 0)]
+    );
 
     let mut cursor = machine.begin_snapshot();
     let mut chunks = std::iter::from_fn(|| machine.snapshot_chunk(&mut cursor, 1_000));
     let mut restored = Keyspace::restore_into(CountingStore::default(), &mut chunks).unwrap();
     assert_eq!(
         [4, 0, 0].map(|revision| measure(&mut restored, revision)),
-        [(3, 3), (6, 1), (6, 0)]
+        [(34, 3), (37, 1), (37, 0)]
     );
 }

@@ -283,16 +283,20 @@ fn read_chunked(
     };
     let mut cursor = cursors.remove(0);
     let mut measured = Vec::new();
-    view.measure(&mut cursor.clone(), &mut |kv, bytes| measured.push((kv, bytes)))?;
+    view.measure(&mut cursor.clone(), &mut |bytes| measured.push(bytes))?;
     while !cursor.is_done() {
         response.kvs.extend(view.next_chunk(&mut cursor, 1)?);
     }
-    measured.sort_by(|(one, _), (other, _)| one.key.cmp(&other.key));
-    let mut read = response.kvs.clone();
-    read.sort_by(|one, other| one.key.cmp(&other.key));
-    let without_value =
-        |kv: &KeyValue| (KeyValue { value: Bytes::new(), ..kv.clone() }, kv.value.len());
-    assert_eq!(measured, Vec::from_iter(read.iter().map(without_value)));
+    let encoded_bytes = |kv: &KeyValue| {
+        let mut row = Vec::new();
+        let at = keyspace::Revision::new(kv.mod_revision, 0);
+        let key_bytes = keyspace::etcd_row(at, &keyspace::KeyChange::Put(kv.clone()), &mut row);
+        row.len() - key_bytes
+    };
+    let mut expected: Vec<usize> = response.kvs.iter().map(encoded_bytes).collect();
+    measured.sort_unstable();
+    expected.sort_unstable();
+    assert_eq!(measured, expected);
     Ok(response)
 }
 

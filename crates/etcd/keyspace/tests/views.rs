@@ -114,7 +114,7 @@ fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     let mut ahead = cursors[0].clone();
     let mut measured = response.kvs.len();
     while !ahead.is_done() {
-        machine.keyspace.read_view().measure(&mut ahead, &mut |_, _| measured += 1).unwrap();
+        machine.keyspace.read_view().measure(&mut ahead, &mut |_| measured += 1).unwrap();
     }
     assert_eq!(measured, KEYS - 20);
     while !cursors[0].is_done() {

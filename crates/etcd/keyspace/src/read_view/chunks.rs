@@ -1,10 +1,11 @@
 //! Reads ranges from views in chunks, so that a response of any size needs only a bounded buffer.
 
 use super::ReadView;
-use super::listed::ListedKeys;
+use super::listed::{self, Listed};
 use super::runs::MergedRuns;
 use crate::deferred::DeferredRead;
 use crate::history::{KeyHistory, KeyRevision};
+use crate::row::key_value_bytes;
 use crate::sizes::kvs_bytes;
 use crate::sorted::passes_filters;
 use crate::value_length::ValueLength;
@@ -43,13 +44,40 @@ pub struct RangeCursor {
 enum RemainingKeys {
     /// The index, in key order.
     Span { next: Bytes, end: Option<Bytes> },
-    /// A precomputed list, for the ranges that [`ListedKeys::suits`].
-    Listed(ListedKeys),
+    /// A precomputed list, for the ranges without values that [`listed::suits`].
+    Keys(Listed<Bytes>),
+    /// The same for ranges with values. They need no further search of the index, which is slow in
+    /// any order but its own.
+    Puts(Listed<ListedPut>),
     /// Sorted runs, for all other sorted or filtered ranges.
     Merged(MergedRuns),
     /// A range of this many keys, which is sorted or filtered only once it is read. Otherwise, a
     /// transaction would hold the order of all its ranges at the same time.
     Unsorted(Box<RangeRequest>, i64),
+}
+
+/// The put that a range returns for a key.
+#[derive(Clone, Copy, Debug)]
+struct ListedPut {
+    at: Revision,
+    /// The size of its encoded `KeyValue`, if the index has all that it depends on.
+    encoded_bytes: Option<usize>,
+}
+
+/// A key that a cursor has reached.
+enum NextKey<'a> {
+    Indexed(&'a Bytes, &'a KeyHistory, KeyRevision),
+    Listed(ListedPut),
+}
+
+impl ListedPut {
+    fn of(key: &Bytes, history: &KeyHistory, key_rev: KeyRevision) -> ListedPut {
+        let value_bytes = history.value_length_at(key_rev).and_then(ValueLength::get);
+        let known = history.lease_at(key_rev).zip(value_bytes);
+        let encoded_bytes =
+            known.map(|(lease, value_bytes)| key_value_bytes(key, key_rev, lease, value_bytes));
+        ListedPut { at: key_rev.at, encoded_bytes }
+    }
 }
 
 impl RangeCursor {
@@ -83,7 +111,8 @@ impl RangeCursor {
     pub fn bytes(&self) -> usize {
         match &self.keys {
             RemainingKeys::Span { .. } | RemainingKeys::Unsorted(..) => 0,
-            RemainingKeys::Listed(keys) => keys.bytes(),
+            RemainingKeys::Keys(keys) => keys.bytes(),
+            RemainingKeys::Puts(puts) => puts.bytes(),
             RemainingKeys::Merged(runs) => runs.bytes(),
         }
     }
@@ -241,10 +270,19 @@ impl<V: ReadValues> ReadView<V> {
         upto: Revision,
         count: i64,
     ) -> Result<(RemainingKeys, usize), ReadError> {
-        if ListedKeys::suits(request, count as usize) {
-            let (keys, matching) = ListedKeys::begin(&self.view(), request, upto)?;
-            return Ok((RemainingKeys::Listed(keys), matching));
+        if listed::suits(request, count as usize) {
+            let view = &self.view();
+            if request.keys_only {
+                let (keys, matching) = Listed::begin(view, request, upto, |(key, _)| key.clone())?;
+                return Ok((RemainingKeys::Keys(keys), matching));
+            }
+            let (puts, matching) = Listed::begin(view, request, upto, |(key, history)| {
+                let key_rev = history.get_upto(upto).expect("key exists at this revision");
+                ListedPut::of(key, history, key_rev)
+            })?;
+            return Ok((RemainingKeys::Puts(puts), matching));
         }
+
         let runs = MergedRuns::new(&self.index, request, upto, V::maybe_yield);
         let matching = runs.matching();
         Ok((RemainingKeys::Merged(runs), matching))
@@ -276,53 +314,72 @@ impl<V: ReadValues> ReadView<V> {
         let mut read = self.values.reader();
         let keys_only = cursor.keys_only;
         if bytes > 0 && !cursor.is_done() {
-            self.advance(cursor, &mut |key, history, key_rev| {
-                let kv = match history.lease_at(key_rev) {
-                    Some(lease) if keys_only => key_rev.without_value(key, lease),
-                    _ => expect_put(key_rev.at, read(key_rev.at)?),
+            self.advance(cursor, &mut |next| {
+                let mut fetch = |at| read(at).map(|change| expect_put(at, change));
+                let kv = match next {
+                    NextKey::Listed(put) => fetch(put.at)?,
+                    NextKey::Indexed(key, history, key_rev) if keys_only => {
+                        let lease = history.lease_at(key_rev).map(Ok).unwrap_or_else(|| {
+                            let kv = fetch(key_rev.at)?;
+                            size += kv.value.len();
+                            Ok(kv.lease)
+                        })?;
+                        // A fetched key shares its allocation with the value and would keep it alive.
+                        key_rev.without_value(key, lease)
+                    }
+                    NextKey::Indexed(_, _, key_rev) => fetch(key_rev.at)?,
                 };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
-                // A fetched key shares its allocation with the value and would keep it alive.
-                chunk.push(if keys_only { key_rev.without_value(key, kv.lease) } else { kv });
+                chunk.push(kv);
                 Ok(size < bytes)
             })?;
         }
         Ok(chunk)
     }
 
-    /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but
-    /// with the value's length in the response. Repeat until the cursor is done. Values are read
-    /// only if the index lacks their length.
+    /// Passes the size of each encoded `KeyValue` in the next batch to `measure`, in arbitrary order.
+    /// Repeat until the cursor is done. Values are read only if the index lacks their length.
     pub fn measure(
         &self,
         cursor: &mut RangeCursor,
-        measure: &mut dyn FnMut(KeyValue, usize),
+        measure: &mut dyn FnMut(usize),
     ) -> Result<(), KeyspaceError> {
         let mut to_fetch = Vec::new();
-        let mut read = self.values.reader();
         let keys_only = cursor.keys_only;
         let mut keys = 0;
-        self.advance(cursor, &mut |key, history, key_rev| {
-            let length = history.value_length_at(key_rev);
-            let bytes = if keys_only { Some(0) } else { length.and_then(ValueLength::get) };
-            match history.lease_at(key_rev).zip(bytes) {
-                Some((lease, bytes)) => measure(key_rev.without_value(key, lease), bytes),
-                None => to_fetch.push((key_rev.at, length)),
+        self.advance(cursor, &mut |next| {
+            let (put, length) = match next {
+                NextKey::Listed(put) => (put, None),
+                NextKey::Indexed(key, history, key_rev) if keys_only => {
+                    let lease = history.lease_at(key_rev);
+                    let encoded_bytes = lease.map(|lease| key_value_bytes(key, key_rev, lease, 0));
+                    (ListedPut { at: key_rev.at, encoded_bytes }, None)
+                }
+                NextKey::Indexed(key, history, key_rev) => {
+                    (ListedPut::of(key, history, key_rev), history.value_length_at(key_rev))
+                }
+            };
+            match put.encoded_bytes {
+                Some(bytes) => measure(bytes),
+                None => to_fetch.push((put.at, length)),
             }
             keys += 1;
             Ok(keys < MEASURE_BATCH_SIZE)
         })?;
+
         to_fetch.sort_unstable_by(|(one, _), (other, _)| {
             V::maybe_yield();
             one.cmp(other)
         });
+        let mut read = self.values.reader();
         for (at, length) in to_fetch {
-            let mut kv = expect_put(at, read(at)?);
-            let bytes = core::mem::take(&mut kv.value).len();
+            let kv = expect_put(at, read(at)?);
             if let Some(length) = length {
-                length.set(bytes);
+                length.set(kv.value.len());
             }
-            measure(kv, if keys_only { 0 } else { bytes });
+            let key_rev = KeyRevision { at, created: kv.create_revision, version: kv.version };
+            let value_bytes = if keys_only { 0 } else { kv.value.len() };
+            measure(key_value_bytes(&kv.key, key_rev, kv.lease, value_bytes));
         }
         Ok(())
     }
@@ -331,7 +388,7 @@ impl<V: ReadValues> ReadView<V> {
     fn advance<'a>(
         &'a self,
         cursor: &mut RangeCursor,
-        visit: &mut impl FnMut(&Bytes, &'a KeyHistory, KeyRevision) -> Result<bool, ReadError>,
+        visit: &mut impl FnMut(NextKey<'a>) -> Result<bool, ReadError>,
     ) -> Result<(), KeyspaceError> {
         let upto = cursor.upto;
         self.check_readable(upto)?;
@@ -340,6 +397,7 @@ impl<V: ReadValues> ReadView<V> {
         }
 
         let span;
+        let mut find = self.index.finder();
         let mut resume_key = None;
         let histories: &mut dyn Iterator<Item = &'a (Bytes, KeyHistory)> = match &mut cursor.keys {
             RemainingKeys::Span { next, end } => {
@@ -347,7 +405,19 @@ impl<V: ReadValues> ReadView<V> {
                 resume_key = Some(next);
                 &mut self.index.live(KeyRange::Span(&span.0, span.1.as_ref()), upto.oldest_read())
             }
-            RemainingKeys::Listed(keys) => &mut keys.resume(&self.index),
+            RemainingKeys::Keys(keys) => &mut core::iter::from_fn(|| {
+                Some(find(keys.take()?).expect("view contains every key of a readable revision"))
+            }),
+            RemainingKeys::Puts(puts) => {
+                while cursor.remaining > 0 {
+                    V::maybe_yield();
+                    cursor.remaining -= 1;
+                    if !visit(NextKey::Listed(*puts.take().expect("every key is listed")))? {
+                        break;
+                    }
+                }
+                return Ok(());
+            }
             RemainingKeys::Merged(runs) => &mut runs.resume(&self.index, upto, V::maybe_yield),
             RemainingKeys::Unsorted(..) => unreachable!("the range was just sorted"),
         };
@@ -356,7 +426,7 @@ impl<V: ReadValues> ReadView<V> {
             .filter_map(|(key, history)| Some((key, history, history.get_upto(upto)?)));
         for (key, history, key_rev) in found.take(cursor.remaining) {
             cursor.remaining -= 1;
-            if !visit(key, history, key_rev)? {
+            if !visit(NextKey::Indexed(key, history, key_rev))? {
                 if let Some(next) = resume_key {
                     *next = [&key[..], &[0]].concat().into();
                 }

@@ -3,7 +3,6 @@
 
 use super::value_order::{RUN_BYTES, ValueOrder};
 use crate::history::KeyHistory;
-use crate::index::Index;
 use crate::sorted::sorted_batch;
 use crate::view::{BorrowedKeyspaceView, expect_put};
 use crate::{RangeRequest, ReadError, ReadValues, Revision, SortOrder, SortTarget};
@@ -15,39 +14,39 @@ use bytes::Bytes;
 /// 12 MiB during selection.
 const KEYS_MAX: usize = 1 << 18;
 
-/// The unread keys of a range, in response order.
+/// One item for each unread key of a range, in response order. Clones share the items.
 #[derive(Clone, Debug)]
-pub(super) struct ListedKeys {
-    keys: Arc<Vec<Bytes>>,
-    /// The number of keys already read.
+pub(super) struct Listed<T> {
+    items: Arc<Vec<T>>,
+    /// The number of items already read.
     consumed: usize,
 }
 
-impl ListedKeys {
-    /// Whether a sorted or filtered range of `count` keys uses a list. Runs are slower to read,
-    /// cannot sort by value, and their size ignores the limit.
-    pub(super) fn suits(request: &RangeRequest, count: usize) -> bool {
-        request.sort_target == SortTarget::Value
-            || request.effective_limit().unwrap_or(count).min(count) <= KEYS_MAX
-    }
+/// Whether a sorted or filtered range of `count` keys uses a list. Runs are slower to read, cannot
+/// sort by value, and their size ignores the limit.
+pub(super) fn suits(request: &RangeRequest, count: usize) -> bool {
+    request.sort_target == SortTarget::Value
+        || request.effective_limit().unwrap_or(count).min(count) <= KEYS_MAX
+}
 
-    /// Lists the keys. Also returns the number of matching keys, which exceeds the limit if the
-    /// result is truncated.
+impl<T> Listed<T> {
+    /// Lists the `item` of each key. Also returns the number of matching keys, which exceeds the
+    /// limit if the result is truncated.
     pub(super) fn begin<V: ReadValues>(
         view: &BorrowedKeyspaceView<'_, V>,
         request: &RangeRequest,
         upto: Revision,
+        item: impl Fn(&(Bytes, KeyHistory)) -> T,
     ) -> Result<(Self, usize), ReadError> {
         let limit = request.effective_limit().unwrap_or(usize::MAX);
+        let item = |(_, entry): &(_, &(Bytes, KeyHistory))| {
+            V::maybe_yield();
+            item(entry)
+        };
+        let list = |items: Vec<T>| Listed { items: Arc::new(items), consumed: 0 };
         if request.sort_target != SortTarget::Value {
             let found = sorted_batch(view.index, request, upto, limit, V::maybe_yield);
-            let keys = found
-                .keys
-                .iter()
-                .inspect(|_| V::maybe_yield())
-                .map(|(_, (key, _))| key.clone())
-                .collect();
-            return Ok((ListedKeys { keys: Arc::new(keys), consumed: 0 }, found.matching));
+            return Ok((list(found.keys.iter().map(item).collect()), found.matching));
         }
 
         let found = sorted_batch(view.index, request, upto, usize::MAX, V::maybe_yield).keys;
@@ -64,26 +63,18 @@ impl ListedKeys {
             maybe_yield: V::maybe_yield,
         };
         let positions = order.sort(found.len(), limit, value)?;
-        let keys =
-            positions.into_iter().map(|position| found[position]).map(|(_, (key, _))| key.clone());
-        Ok((ListedKeys { keys: Arc::new(keys.collect()), consumed: 0 }, found.len()))
+        Ok((list(positions.iter().map(|position| item(&found[*position])).collect()), found.len()))
     }
 
-    /// Consumes keys in response order. A later call continues after the last key returned.
-    pub(super) fn resume<'a>(
-        &mut self,
-        index: &'a Index,
-    ) -> impl Iterator<Item = &'a (Bytes, KeyHistory)> {
-        let mut find = index.finder();
-        core::iter::from_fn(move || {
-            let key = self.keys.get(self.consumed)?;
-            self.consumed += 1;
-            Some(find(key).expect("view contains every key of a readable revision"))
-        })
+    /// Consumes the next item.
+    pub(super) fn take(&mut self) -> Option<&T> {
+        let item = self.items.get(self.consumed)?;
+        self.consumed += 1;
+        Some(item)
     }
 
     /// Memory used by the list.
     pub(super) fn bytes(&self) -> usize {
-        size_of_val(&self.keys[..])
+        size_of_val(&self.items[..])
     }
 }

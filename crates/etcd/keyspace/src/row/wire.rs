@@ -5,7 +5,8 @@
 //! ```
 
 use super::ChangeRef;
-use crate::varint::{put_varint, take_varint};
+use crate::history::KeyRevision;
+use crate::varint::{put_varint, take_varint, varint_bytes};
 use crate::{KeyChange, Revision};
 use alloc::vec::Vec;
 use bytes::Buf;
@@ -92,6 +93,19 @@ pub fn etcd_row(at: Revision, change: &KeyChange, out: &mut Vec<u8>) -> usize {
     let key_length = key.len();
     out.truncate(start + key_length + value.len());
     key_length
+}
+
+/// The size of the mvccpb.KeyValue of a put.
+pub(crate) fn key_value_bytes(
+    key: &[u8],
+    put: KeyRevision,
+    lease: i64,
+    value_bytes: usize,
+) -> usize {
+    let numbers =
+        [key.len() as i64, put.created, put.at.main, put.version, value_bytes as i64, lease];
+    let present = numbers.into_iter().filter(|number| *number != 0);
+    present.map(|number| 1 + varint_bytes(number as u64)).sum::<usize>() + key.len() + value_bytes
 }
 
 fn encode_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {

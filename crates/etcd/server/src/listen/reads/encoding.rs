@@ -9,16 +9,15 @@ use etcd_wire::pb::etcdserverpb::{
     DeleteRangeResponse, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };
 use etcd_wire::pb::mvccpb;
-use keyspace::{KeyValue, KeyspaceResponse};
+use keyspace::KeyspaceResponse;
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 use storage::pace;
 use tonic::Status;
 
-/// Field numbers of `RangeResponse.kvs`, `DeleteRangeResponse.prev_kvs` and `KeyValue.value`.
+/// Field numbers of `RangeResponse.kvs` and `DeleteRangeResponse.prev_kvs`.
 const KVS: u32 = 2;
 const PREV_KVS: u32 = 3;
-const VALUE: u32 = 5;
 /// Field numbers of `TxnResponse.responses` and of the `ResponseOp` variants.
 pub(super) const RESPONSES: u32 = 3;
 pub(super) const RANGE: u32 = 1;
@@ -136,13 +135,9 @@ fn encode_field<M: Message>(
     encode(message, out);
 }
 
-/// The encoded size of an element of `kvs` or `prev_kvs` with a value of `value_bytes` bytes.
-pub(super) fn encoded_kv_bytes(without_value: KeyValue, value_bytes: usize) -> usize {
-    let field =
-        |number, length: usize| key_len(number) + encoded_len_varint(length as u64) + length;
-    // proto3 omits empty values.
-    let value = if value_bytes == 0 { 0 } else { field(VALUE, value_bytes) };
-    field(KVS, mvccpb::KeyValue::from(without_value).encoded_len() + value)
+/// The encoded size of an element of `kvs` or `prev_kvs` whose message has `bytes`.
+pub(super) fn encoded_kv_bytes(bytes: usize) -> usize {
+    key_len(KVS) + encoded_len_varint(bytes as u64) + bytes
 }
 
 fn encode_each(field: u32, kvs: Vec<mvccpb::KeyValue>, out: &mut Vec<u8>) {
@@ -156,6 +151,7 @@ fn encode_each(field: u32, kvs: Vec<mvccpb::KeyValue>, out: &mut Vec<u8>) {
 mod tests {
     use super::*;
     use etcd_wire::pb::etcdserverpb::ResponseHeader;
+    use keyspace::KeyValue;
 
     #[test]
     fn encoding_matches_prost() {
@@ -171,7 +167,7 @@ mod tests {
         for bytes in (0..200).chain(16_300..16_400) {
             let kv =
                 mvccpb::KeyValue::from(KeyValue { value: vec![7; bytes].into(), ..bare.clone() });
-            assert_eq!(encoded_kv_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
+            assert_eq!(encoded_kv_bytes(kv.encoded_len()), message::encoded_len(KVS, &kv));
             let range = RangeResponse {
                 header: header(),
                 kvs: vec![kv.clone(); bytes % 4],

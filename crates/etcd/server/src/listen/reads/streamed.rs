@@ -29,8 +29,8 @@ pub(crate) const FIRST_BYTES: usize = 8 << 20;
 const CHUNK_BYTES: usize = 512 << 10;
 /// Size of a chunk while memory is scarce.
 const SCARCE_CHUNK_BYTES: usize = 32 << 10;
-/// How long a response keeps its old view after it finds its revision compacted. Meanwhile the data
-/// file cannot reuse freed pages.
+/// How long a response keeps its old view after it finds its revision compacted. Meanwhile it holds
+/// the space of replaced segments.
 const STALE_VIEW_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A response with its first keys. If more remain, `UnreadKeys` holds the reservation.

@@ -77,9 +77,7 @@ async fn encoded_bytes(
     while !cursor.is_done() {
         let view = view.clone();
         let measured = ctx.workers.background.run(move || {
-            let read = view.measure(&mut cursor, &mut |kv, value_bytes| {
-                bytes += encoded_kv_bytes(kv, value_bytes)
-            });
+            let read = view.measure(&mut cursor, &mut |size| bytes += encoded_kv_bytes(size));
             read.map_err(keyspace_error_status).map(|()| (cursor, bytes))
         });
         (cursor, bytes) = measured.await?;
