@@ -23,6 +23,7 @@ mod wal;
 pub use error::ImportError;
 
 use crate::backend::{GoFile, GoFileError};
+use crate::bolt::BoltFile;
 use crate::staging::{self, Staging};
 use consensus::{Append, Entry, EntryKind, HardState, Persist, Position, StateMachine, Ticket};
 use etcd_storage::layout::{Layout, MEMBER};
@@ -33,7 +34,7 @@ use etcd_wire::backend::BackendStateWithoutKeys;
 use etcd_wire::codec;
 use etcd_wire::version::{UnsupportedVersion, Version, check_supported, storage_version};
 use keyspace::{AlarmAction, AuthStore, Command, GoRelease};
-use std::fs::TryLockError;
+use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 use storage::{Disk, DiskError, FileLock, Identity, LogOptions};
@@ -87,10 +88,17 @@ pub fn import_data_dir(
     v2_keys: V2Keys,
     go_release: Option<GoRelease>,
 ) -> Result<(), ImportError> {
-    if wal_dir.is_some() || !data_dir.join(MEMBER).join("wal").is_dir() {
+    let _lock = lock(data_dir)?;
+    let db = data_dir.join(MEMBER).join("snap/db");
+    let has_wal = data_dir.join(MEMBER).join("wal").is_dir();
+    if !has_wal && is_unused(&db) {
+        info!("removing the empty database of a Go etcd member that never joined its cluster");
+        return Ok(staging::remove(&db)?);
+    }
+    if wal_dir.is_some() || !has_wal {
         return Err(ImportError::SeparateWalDir(data_dir.to_owned()));
     }
-    let _lock = lock(data_dir)?;
+
     if data_dir.join(LEGACY_MARKER).is_file() {
         LEGACY_PARTS.iter().try_for_each(|name| staging::remove(&data_dir.join(name)))?;
     }
@@ -159,6 +167,19 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
 
 /// Locks the database file. This fails if Go etcd is running, and prevents it from starting during
 /// the import.
+/// Whether a database has only the empty bucket `meta`, as Go etcd creates it before it contacts its
+/// peers.
+fn is_unused(db: &Path) -> bool {
+    let read = || {
+        let file = BoltFile::open(File::open(db).ok()?).ok()?;
+        let mut buckets = file.rows(&file.root());
+        let meta = file.bucket(b"meta").ok()??;
+        buckets.next().ok()?;
+        Some(buckets.next().ok()?.is_none() && file.last(&meta).ok()?.is_none())
+    };
+    read().unwrap_or(false)
+}
+
 fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
     let path = data_dir.join(MEMBER).join("snap/db");
     match FileLock::exclusive(FileLock::open_for_exclusive(&path).map_err(io_error("open", &path))?)

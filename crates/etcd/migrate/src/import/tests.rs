@@ -6,7 +6,6 @@ use consensus::NodeId;
 use etcd_wire::backend::EncodedBucket;
 use etcd_wire::wal::{Record, WalSegmentWriter};
 use std::fs;
-use std::fs::File;
 
 const MEMBER: NodeId = NodeId(0x909a_9b12_f2c0_18a1);
 const CLUSTER: u64 = 0xc04d_c330_3957_9536;
@@ -103,6 +102,20 @@ fn write_db(data_dir: &Path, buckets: Vec<EncodedBucket>) {
         rows.iter().for_each(|(key, value)| file.put(key, value).expect("write row"));
     }
     file.finish().expect("finish database");
+}
+
+#[test]
+fn directory_of_a_failed_join_counts_as_empty() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    fs::create_dir_all(root.path().join("member/snap")).expect("create directory");
+    let import = || import_data_dir(root.path(), None, V2Keys::Reject, None);
+
+    write_db(root.path(), buckets());
+    assert!(matches!(import(), Err(ImportError::SeparateWalDir(_))));
+
+    write_db(root.path(), vec![EncodedBucket { name: "meta", rows: Vec::new() }]);
+    import().expect("accept the directory");
+    assert_eq!(crate::data_dir::contents(root.path()), crate::data_dir::DirContents::Empty);
 }
 
 #[test]
