@@ -1,4 +1,4 @@
-//! Limits the number of connections, which compete for file descriptors with WAL segments and peer
+//! Limits the number of connections, which compete for file descriptors with data files and peer
 //! links.
 //!
 //! When clients use all [descriptors outside the reserve](ClientDescriptors), new connections get
@@ -21,6 +21,8 @@ const PEERS_MIN: u64 = 16;
 const PEERS_MAX: u64 = 384;
 /// Under a low descriptor limit, peers get the limit divided by this value.
 const PEER_FD_DIVISOR: u64 = 8;
+/// The data file's new segments get the descriptor limit divided by this value.
+const SEGMENT_FD_DIVISOR: u64 = 16;
 /// Spare slots are held only briefly. Rejected clients keep retrying, and monitors wait in the same
 /// queue.
 const SPARE_SLOTS: usize = 32;
@@ -58,7 +60,7 @@ pub(crate) struct PeerSlots {
 impl ClientSlots {
     pub(crate) fn new(memory_limit: MemoryLimit) -> ClientSlots {
         ClientSlots {
-            descriptors: ClientDescriptors::new(peers_max()),
+            descriptors: ClientDescriptors::new(peers_max() + segments_max()),
             spare: Arc::new(Semaphore::new(SPARE_SLOTS)),
             warnings: WarningLimit::default(),
             open: Arc::default(),
@@ -147,6 +149,10 @@ impl WarningLimit {
         }
         is_due
     }
+}
+
+fn segments_max() -> u64 {
+    raise_open_files_max().unwrap_or(u64::MAX) / SEGMENT_FD_DIVISOR
 }
 
 fn peers_max() -> u64 {
