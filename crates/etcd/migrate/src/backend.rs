@@ -18,8 +18,8 @@ use tls::crypto::Sha256;
 const CHECKSUM_BYTES: u64 = 32;
 /// A file has a checksum if its size modulo this value is `CHECKSUM_BYTES` (etcdutl: hasChecksum).
 const SECTOR_BYTES: u64 = 512;
-/// Target size of a snapshot chunk.
-const CHUNK_BYTES: usize = 1 << 20;
+/// Target size of a snapshot chunk. A larger one leaves the CPU cache before it is consumed.
+const CHUNK_BYTES: usize = 128 << 10;
 
 /// An error from reading an etcd database file.
 #[derive(Debug, thiserror::Error)]
@@ -148,7 +148,7 @@ impl<S: ReadAt> GoFile<S> {
                 }
             }
             checksum = crc32c::crc32c_append(checksum, &chunk);
-            next = Some(Vec::new());
+            next = Some(Vec::with_capacity(2 * CHUNK_BYTES));
             Some(chunk.into())
         }))
     }

@@ -126,7 +126,7 @@ impl<S: ReadAt> BoltFile<S> {
         let length = pages * page_bytes;
         if length > page_bytes {
             head.resize(length.min(HEAD_BYTES.max(page_bytes)) as usize, 0);
-            self.source.read_exact_at(offset, &mut head)?;
+            self.source.read_exact_at(offset + page_bytes, &mut head[page_bytes as usize..])?;
         }
         Page::new(id, &header, head.into(), length, offset)
     }

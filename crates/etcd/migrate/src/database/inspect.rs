@@ -14,6 +14,7 @@ use keyspace::{HashKv, KeyChange, Revision};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use twox_hash::XxHash3_128;
 
 /// The status that etcdutl 3.6 reports.
 #[derive(Debug)]
@@ -28,12 +29,13 @@ pub struct DatabaseStatus {
 impl Database {
     pub fn status(&self) -> Result<DatabaseStatus, DatabaseError> {
         self.with_buckets(|buckets| {
-            let mut live = HashSet::new();
+            // Only the number matters, so a hash can stand for each key.
+            let mut live = HashSet::with_hasher(foldhash::fast::RandomState::default());
             let snapshot = visit_snapshot(buckets.path, |change| {
+                let key = XxHash3_128::oneshot(change.as_ref().map_or(&[], |change| change.key()));
                 match change {
-                    Some(KeyChange::Put(kv)) => live.insert(kv.key.to_vec()),
-                    Some(KeyChange::Delete { key }) => live.remove(&key[..]),
-                    None => live.insert(Vec::new()),
+                    Some(KeyChange::Delete { .. }) => live.remove(&key),
+                    Some(KeyChange::Put(_)) | None => live.insert(key),
                 };
             })?;
             Ok(DatabaseStatus {
