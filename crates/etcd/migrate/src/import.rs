@@ -95,8 +95,11 @@ pub fn import_data_dir(
         info!("removing the empty database of a Go etcd member that never joined its cluster");
         return Ok(staging::remove(&db)?);
     }
-    if wal_dir.is_some() || !has_wal {
+    if wal_dir.is_some() {
         return Err(ImportError::SeparateWalDir(data_dir.to_owned()));
+    }
+    if !has_wal {
+        return Err(ImportError::MissingWal(data_dir.to_owned()));
     }
 
     if data_dir.join(LEGACY_MARKER).is_file() {

@@ -9,7 +9,7 @@
 //!
 //! - A watcher that has stopped reading does not count.
 //! - A pause is short, and ends in proportion to the excess. What remains is added to the allowance,
-//!   so a write without events never waits for earlier ones.
+//!   so a write without events starts no new pause.
 //! - Nothing waits on a server that is far behind its leader, which then ignores the request.
 //!
 //! Events that outgrow the [memory](crate::backpressure::SharedMemory) nevertheless disconnect their

@@ -17,6 +17,11 @@ pub enum ImportError {
          --wal-dir to {}/member/wal, and start once without that flag", .0.display(), .0.display()
     )]
     SeparateWalDir(PathBuf),
+    #[error(
+        "cannot import the Go etcd data in {}: member/wal is missing. If Go etcd ran with --wal-dir, \
+         move its files there; if they are lost, replace the member", .0.display()
+    )]
+    MissingWal(PathBuf),
     #[error(transparent)]
     Database(#[from] GoFileError),
     #[error("invalid WAL in {}: {detail}", .path.display())]

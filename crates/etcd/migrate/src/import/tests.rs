@@ -111,7 +111,7 @@ fn directory_of_a_failed_join_counts_as_empty() {
     let import = || import_data_dir(root.path(), None, V2Keys::Reject, None);
 
     write_db(root.path(), buckets());
-    assert!(matches!(import(), Err(ImportError::SeparateWalDir(_))));
+    assert!(matches!(import(), Err(ImportError::MissingWal(_))));
 
     write_db(root.path(), vec![EncodedBucket { name: "meta", rows: Vec::new() }]);
     import().expect("accept the directory");
