@@ -83,6 +83,9 @@ fn main() -> ExitCode {
         }
         (_, Some("zookeeper")) => serve(|| zookeeper_server::command::run(&arguments[2..])),
         (_, Some(processes::SUPERVISED_SUBCOMMAND)) => processes::exec_supervised(&arguments[2..]),
+        (_, Some(etcd_client::LOCK_GUARD_SUBCOMMAND)) => {
+            etcd_client::run_lock_guard(&raw_arguments[2..])
+        }
         _ if version::is_requested(&arguments[1..]) => version::print_verbose(),
         _ => command(Cli::from_command_line(&raw_arguments).command),
     }
@@ -107,6 +110,7 @@ fn command(command: Command) -> ExitCode {
                 status.tls_files,
                 status.timeout,
                 status.json,
+                status.is_simple,
                 status.check,
             )
         }),

@@ -4,7 +4,12 @@
 //! Each contender creates the key `NAME/LEASE`. The key with the lowest create revision holds the
 //! lock or the leadership.
 
-use super::child::Child;
+mod descendants;
+mod guard;
+mod tenure;
+
+pub use guard::{LOCK_GUARD_SUBCOMMAND, run_lock_guard};
+
 use super::{Context, lease};
 use crate::args::etcdctl::{ElectArgs, LockArgs};
 use crate::args::kv::prefix_end;
@@ -20,9 +25,12 @@ use etcd_wire::pb::etcdserverpb::request_op::Request;
 use etcd_wire::pb::etcdserverpb::{self as pb, RangeRequest, RangeResponse};
 use etcd_wire::pb::mvccpb::event::EventType;
 use std::ffi::OsString;
+use std::future::pending;
 use std::os::unix::ffi::OsStringExt;
 use std::pin::pin;
 use std::time::Instant;
+use tenure::{Loss, Tenure};
+use tokio::sync::watch;
 
 /// clientv3's default session TTL.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -85,22 +93,15 @@ impl Contender<'_> {
                 let sent = Instant::now();
                 let response =
                     rpc.lease().lease_grant(pb::LeaseGrantRequest { ttl: self.ttl, id: 0 }).await?;
-                Ok(response.map(|granted| (granted.id, lease::Validity::new(sent, granted.ttl))))
+                Ok(response.map(|granted| (granted.id, Tenure::new(sent, granted.ttl))))
             });
             attempt.await
         };
-        let (id, validity) = tokio::select! {
+        let (id, tenure) = tokio::select! {
             granted = until_available(grant) => granted?,
             () = signals.wait_for_shutdown() => return Err(Error::failed(CANCELED)),
         };
-        let expiry = async {
-            let cause = lease::keep_alive(&client, id, Some(validity), |_| Ok(())).await.err();
-            Error {
-                cause: cause.map(|error| error.cause.unwrap_or(error.message)),
-                ..Error::failed(self.expired)
-            }
-        };
-        let outcome = self.hold(ctx, &client, id, expiry, &mut signals).await;
+        let outcome = self.hold(ctx, &client, id, tenure, &mut signals).await;
         // Scripts stop their work when this process exits, so do not delay the news of an expiry.
         if outcome.as_ref().is_err_and(|error| error.message == self.expired) {
             return outcome;
@@ -115,27 +116,40 @@ impl Contender<'_> {
         }
     }
 
-    /// Acquires and holds. Polling `expiry` renews the lease.
+    /// Acquires and holds, and renews the lease meanwhile.
     async fn hold(
         &self,
         ctx: &Context,
         client: &Client,
         id: i64,
-        expiry: impl Future<Output = Error>,
+        tenure: Tenure,
         signals: &mut Signals,
     ) -> Result {
         let key = Bytes::from([self.name, format!("/{id:x}").as_bytes()].concat());
-        let mut expiry = pin!(expiry);
+        let (sender, mut tenures) = watch::channel(tenure);
+        let mut renewals = pin!(tenure::keep(client, id, &sender));
+        let acquire = async {
+            let own = self.acquire(client, &key, id).await;
+            let _ = tenures.wait_for(|tenure| tenure.is_fresh()).await;
+            own
+        };
         let own = tokio::select! {
             biased;
-            error = &mut expiry => return Err(error),
+            loss = &mut renewals => return Err(self.expiry(loss)),
             () = signals.wait_for_shutdown() => return Err(Error::failed(CANCELED)),
-            own = self.acquire(client, &key, id) => own?,
+            own = acquire => own?,
+        };
+
+        let loss = async {
+            tokio::select! {
+                loss = renewals => loss,
+                loss = deletion(client, &own) => loss,
+            }
         };
         if self.command.is_empty() {
             ctx.printer.range(&own, Selection::Pairs)?;
             return tokio::select! {
-                error = expiry => Err(error),
+                loss = loss => Err(self.expiry(loss)),
                 () = signals.wait_for_shutdown() => Ok(()),
             };
         }
@@ -143,20 +157,17 @@ impl Contender<'_> {
             ("ETCD_LOCK_KEY", OsString::from_vec(key.into())),
             ("ETCD_LOCK_REV", own.header().revision.to_string().into()),
         ];
-        // A signal must not release the lock while the command is running.
-        let mut child = Child::spawn(self.command, &variables)?;
-        let error = tokio::select! {
-            result = child.wait() => return result,
-            error = expiry => error,
-        };
+        guard::run(self.command, &variables, tenures, loss)
+            .await
+            .map_err(|loss| self.expiry(loss))?
+    }
 
-        // The next contender can have the lock from now on.
-        eprintln!(
-            "Warning: stopping the command, which no longer holds the lock; a longer --ttl \
-             outlasts a longer outage"
-        );
-        child.terminate().await;
-        Err(error)
+    fn expiry(&self, loss: Loss) -> Error {
+        let cause = match loss {
+            Loss::Unrenewed(cause) => format!("{cause}; a longer TTL outlasts a longer outage"),
+            Loss::Deleted => "the key was deleted, or its lease was revoked".to_owned(),
+        };
+        Error { cause: Some(cause), ..Error::failed(self.expired) }
     }
 
     /// Creates the key and waits until it is the oldest. Returns the key as of then.
@@ -201,6 +212,31 @@ impl Contender<'_> {
             .await?;
             let Some(predecessor) = older.kvs.first() else { return read_own().await };
             until_deleted(client, &predecessor.key, older.header().revision, |_| Ok(())).await?;
+        }
+    }
+}
+
+/// Returns when the holder's key is deleted, which also happens if its lease is revoked.
+async fn deletion(client: &Client, own: &RangeResponse) -> Loss {
+    let held = &own.kvs[0];
+    let watch = async {
+        let mut revision = own.header().revision;
+        loop {
+            until_deleted(client, &held.key, revision, |_| Ok(())).await?;
+            let request = RangeRequest { key: held.key.clone(), ..Default::default() };
+            let current = range(client, request).await?;
+            if current.kvs.first().is_none_or(|kv| kv.create_revision != held.create_revision) {
+                return Ok::<_, Error>(Loss::Deleted);
+            }
+            revision = current.header().revision;
+        }
+    };
+    match watch.await {
+        Ok(loss) => loss,
+        // The lease still protects the key.
+        Err(error) => {
+            eprintln!("Warning: cannot watch the key, so its deletion will go unnoticed: {error}");
+            pending().await
         }
     }
 }

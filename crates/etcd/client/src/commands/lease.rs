@@ -58,7 +58,7 @@ pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
         }
         LeaseCommand::KeepAlive { id, once: false } => {
             let mut is_first = true;
-            keep_alive(&client, id, None, |response| {
+            keep_alive(&client, id, |response| {
                 ctx.printer.lease_renewed(response, std::mem::take(&mut is_first))
             })
             .await?;
@@ -70,13 +70,13 @@ pub(super) async fn run(ctx: &Context, command: LeaseCommand) -> Result {
 /// The period in which a lease cannot expire. It starts when the grant or renewal is sent, not when
 /// the response arrives.
 #[derive(Clone, Copy)]
-pub(super) struct Validity {
+struct Validity {
     sent: Instant,
     ttl: Duration,
 }
 
 impl Validity {
-    pub(super) fn new(sent: Instant, ttl_seconds: i64) -> Validity {
+    fn new(sent: Instant, ttl_seconds: i64) -> Validity {
         Validity { sent, ttl: Duration::from_secs(ttl_seconds.unsigned_abs()) }
     }
 
@@ -87,13 +87,13 @@ impl Validity {
 
 /// Renews a lease every third of its TTL, as etcd's client does. Returns when the lease is gone,
 /// and fails once it may have expired without a renewal.
-pub(super) async fn keep_alive(
+async fn keep_alive(
     client: &Client,
     id: i64,
-    mut validity: Option<Validity>,
     mut on_renewal: impl FnMut(&pb::LeaseKeepAliveResponse) -> Result,
 ) -> Result {
     let mut client = client.clone();
+    let mut validity: Option<Validity> = None;
     loop {
         let mut attempt_timeout = Duration::MAX;
         if let Some(validity) = validity {
@@ -113,7 +113,7 @@ pub(super) async fn keep_alive(
 }
 
 /// Returns the response, and the time at which its request was sent.
-async fn renew(
+pub(super) async fn renew(
     client: &Client,
     id: i64,
     attempt_timeout: Duration,

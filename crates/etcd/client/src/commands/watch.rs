@@ -1,7 +1,6 @@
 //! `quorate watch` and `etcdctl watch`.
 
-use super::Context;
-use super::child::Child;
+use super::{Context, child};
 use crate::args::etcdctl::WatchCommandArgs;
 use crate::args::kv::{KeyRangeArgs, WatchArgs};
 use crate::args::{go_flags, words};
@@ -205,7 +204,7 @@ async fn run_for_each_event(command: &[OsString], response: &WatchResponse) -> R
             ("ETCD_WATCH_KEY", go::quote(&kv.key).into()),
             ("ETCD_WATCH_VALUE", go::quote(&kv.value).into()),
         ];
-        if let Err(error) = async { Child::spawn(command, &variables)?.wait().await }.await {
+        if let Err(error) = child::run(command, &variables).await {
             let words: Vec<_> = command.iter().map(|word| go::quote(word.as_bytes())).collect();
             eprintln!("command [{}] error ({error})", words.join(" "));
             return Err(Error::reported());
