@@ -256,6 +256,7 @@ impl Shell {
             )
             // `quorate dev` saves its endpoints here for client commands.
             .env("XDG_RUNTIME_DIR", self.dir.path())
+            .env("XDG_STATE_HOME", self.path("state-home"))
             .env_remove("ETCDCTL_ENDPOINTS")
             .stdin(Stdio::null())
             .process_group(0);

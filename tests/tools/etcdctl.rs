@@ -1,6 +1,8 @@
 //! The binary as `etcdctl` and `etcdutl`.
 
 mod failover;
+mod lock;
+mod mirror;
 mod offline;
 
 use crate::support::{
@@ -32,6 +34,7 @@ impl Shell {
         let mut command = Command::new("bash");
         command.args(["-c", line]).current_dir(&self.dir).stdin(Stdio::null());
         command.env("PATH", format!("{}:/usr/bin:/bin", self.dir.path().display()));
+        command.env("XDG_STATE_HOME", self.dir.path().join("state-home"));
         command.env("ETCDCTL_ENDPOINTS", &self.endpoints).env("ETCDCTL_COMMAND_TIMEOUT", "60s");
         command
     }
@@ -223,31 +226,6 @@ fn interactive_watch_reports_events_and_progress() {
     watch.wait_for("progress notify: 2\n");
     drop(input);
     assert_eq!(watch.exit_code(), Some(3));
-}
-
-#[test]
-fn mirror_copies_every_page_and_splits_large_revisions() {
-    let clusters =
-        [(); 2].map(|()| Cluster::start_with(&[Kind::Quorate], &["--unsafe-no-fsync"], &[]));
-    let [source, destination] = clusters.each_ref().map(|cluster| Shell::new(&cluster.endpoints()));
-    source.run(
-        "etcdctl put other 1; for i in {0..10}; do (echo; printf 'put a/%s v\n' $i-{1..92}; echo; \
-         echo) | etcdctl txn; done",
-    );
-    let keys = || destination.run("etcdctl get '' --prefix");
-    let mirror = source.spawn(&format!(
-        "etcdctl make-mirror --prefix a/ --dest-prefix b/ {}",
-        destination.endpoints
-    ));
-    let expected = source.run("etcdctl get a/ --prefix").replace("a/", "b/");
-    wait("the initial copy", || keys() == expected);
-    source.run("etcdctl del a/ --prefix && etcdctl put a/new 2");
-    wait("the changes", || keys() == "b/new\n2\n");
-    drop(mirror);
-
-    let _mirror = source
-        .spawn(&format!("etcdctl make-mirror --prefix a/ --rev 15 {}", destination.endpoints));
-    wait("the prefix to be kept with --rev", || keys() == "a/new\n2\nb/new\n2\n");
 }
 
 #[test]

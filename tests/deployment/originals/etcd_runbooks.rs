@@ -181,6 +181,8 @@ impl Operator {
         let port = RESTORED_PORTS[0];
         self.shell.run(&at(port, "etcdctl del '' --prefix"));
         let command = line.replace("backup.example:2379", &format!("127.0.0.1:{port}"));
+        // The page's other commands run with Go's etcdctl.
+        let command = command.replace("etcdctl", "exec -a etcdctl quorate");
         self.shell.spawn(
             "mirror",
             &format!("{command} --dest-cacert ca.crt --dest-cert root.crt --dest-key root.key"),

@@ -163,13 +163,15 @@ impl EtcdOperator {
         self.members.iter().for_each(|member| wait_healthy(member));
     }
 
-    /// Runs a mirror until `target` matches `source`.
+    /// Follows the guide's cutover, with a last write just before the mirror is stopped.
     fn mirror(&mut self, line: &str, source: &str, target: &str) {
-        self.shell.spawn("mirror", line);
-        let expected = read_store(source);
-        wait("the mirror to catch up", || read_store(target).len() == expected.len());
-        assert_store_eq(&read_store(target), &expected, line);
+        // The guide's other commands run with Go's etcdctl.
+        self.shell.spawn("mirror", &line.replace("etcdctl", "exec -a etcdctl quorate"));
+        self.shell.wait_for("mirror", "Copied revision");
+        self.shell.run("ETCDCTL_ENDPOINTS=<the old cluster> etcdctl put last write");
         self.shell.stop("mirror");
+        self.shell.wait_for("mirror", "Caught up with revision");
+        assert_store_eq(&read_store(target), &read_store(source), line);
     }
 
     fn run_all(&mut self) {

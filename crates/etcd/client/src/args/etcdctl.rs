@@ -5,6 +5,7 @@ use super::options::ArgExt;
 use bytes::Bytes;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 #[derive(Parser)]
 pub(crate) struct WatchCommandArgs {
@@ -41,7 +42,8 @@ pub(crate) struct LockArgs {
     /// Command to run while holding the lock, with ETCD_LOCK_KEY and ETCD_LOCK_REV set; put --
     /// before a command with flags
     pub(crate) command: Vec<OsString>,
-    /// Seconds after which the lock is released if this process fails
+    /// Seconds after which the lock is released if this process fails. The command is stopped
+    /// before then if the lease cannot be renewed
     #[arg(long, default_value_t = 10)]
     pub(crate) ttl: i64,
 }
@@ -72,7 +74,12 @@ pub(crate) struct MirrorArgs {
     /// Remove the prefix in the destination
     #[arg(long)]
     pub(crate) no_dest_prefix: bool,
-    /// Skip the initial copy, and mirror the changes from this revision on
+    /// File that records which keys the mirror wrote, and may therefore delete [default: a file for
+    /// these endpoints and prefixes in $XDG_STATE_HOME/quorate or ~/.local/state/quorate]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) state_file: Option<PathBuf>,
+    /// Continue an earlier copy with the changes from this revision on. Keys that have the source's
+    /// values from before it count as written by the mirror
     #[arg(long, default_value_t = 0)]
     pub(crate) rev: i64,
     /// Maximum number of operations in a transaction on the destination; 0 means no limit

@@ -1,5 +1,7 @@
 //! An authenticated connection to one member.
 
+mod connections;
+
 use super::endpoint::Endpoint;
 use super::policy::Policy;
 use super::transport::Transport;
@@ -7,7 +9,10 @@ use crate::args::options::ConnectionArgs;
 use crate::error::Result;
 use crate::password;
 use anyhow::{anyhow, bail};
+use etcd_wire::grpc::Streaming;
+use etcd_wire::pb::etcdserverpb::watch_request::RequestUnion;
 use etcd_wire::pb::etcdserverpb::{self as pb, AuthenticateRequest, StatusRequest, StatusResponse};
+use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, Limited};
 use std::error::Error;
 use std::io;
@@ -128,6 +133,16 @@ impl Session {
         let mut session = self.clone();
         session.transport.channel = endpoint.connect(timeout).await?;
         session.status(timeout).await.map(|status| (session, status))
+    }
+
+    /// Creates a watch that ends with this connection, or when the member has no leader.
+    pub(crate) async fn watch_once(
+        &self,
+        request: pb::WatchCreateRequest,
+    ) -> Result<Streaming<pb::WatchResponse>, Status> {
+        let create = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) };
+        let requests = stream::iter([create]).chain(stream::pending());
+        Ok(self.watch().watch(require_leader(requests)).await?.into_inner())
     }
 
     /// Requests the member's space or load, as JSON.

@@ -50,7 +50,10 @@ fn execute(Etcdctl { command, options }: Etcdctl) -> Result {
     let ctx = &Context::new(connection, policy(&options), options.write_out, options.hex);
     if !matches!(
         command,
-        EtcdctlCommand::Lock(_) | EtcdctlCommand::Elect(_) | EtcdctlCommand::Check(_)
+        EtcdctlCommand::Lock(_)
+            | EtcdctlCommand::Elect(_)
+            | EtcdctlCommand::MakeMirror(_)
+            | EtcdctlCommand::Check(_)
     ) {
         exit_on_signal_as_init();
     }
