@@ -12,6 +12,8 @@ use std::process::{Child, Command, Stdio};
 pub struct Browser {
     program: PathBuf,
     library: PathBuf,
+    /// The working directory of the checks.
+    dir: PathBuf,
 }
 
 impl Browser {
@@ -19,7 +21,7 @@ impl Browser {
     pub fn find() -> Option<Browser> {
         let library = peer("node-playwright/node_modules")?;
         let program = peer("chromium")?;
-        Some(Browser { program, library })
+        Some(Browser { program, library, dir: PathBuf::from(".") })
     }
 
     /// Runs the check `name`, or `all`, from `tests/tools/browser/{file}` against the page at
@@ -30,6 +32,8 @@ impl Browser {
         let mut node = Command::new("node");
         node.arg(script)
             .args([address, name])
+            .current_dir(&self.dir)
+            .env("QUORATE", quorate_binary())
             .env("NODE_PATH", &self.library)
             .env("CHROMIUM", &self.program);
         let output = node.output().expect("run node");
@@ -76,27 +80,32 @@ fn lab_plays_scenarios_and_responds_to_controls() {
     browser.check("lab.cjs", "all", &Lab::start().address);
 }
 
-/// Runs a browser check against the page of a `quorate dev` cluster.
+/// Runs a browser check against the page of a `quorate dev` cluster, in the cluster's directory.
 fn check_dev_page(name: &str, ports: &[u16], extra_args: &[&str]) {
-    let Some(browser) = Browser::find() else { return };
+    let Some(mut browser) = Browser::find() else { return };
     let dir = tempfile::tempdir().expect("create temp dir");
-    // Reserve ports for one added member. Disable automatic restarts, which would race with a slow
+    browser.dir = dir.path().join("dev");
+    // Reserve ports for two added members. Disable automatic restarts, which would race with a slow
     // browser's click.
-    let dev = Dev::start(
-        &dir.path().join("dev"),
-        base_port_of(4, ports),
-        &[&["--no-restart"], extra_args].concat(),
-    );
+    let base_port = base_port_of(5, ports);
+    let start = || Dev::start(&browser.dir, base_port, &[&["--no-restart"], extra_args].concat());
+
+    let dev = start();
     browser.check("live.cjs", name, dev.ready["page"].as_str().expect("`page` is set"));
+    drop(dev);
+    if name == "raft" {
+        // The check has removed a member that was down, and that exits at its next start.
+        start();
+    }
 }
 
 #[test]
-fn dev_page_kills_and_partitions_etcd_leader() {
+fn dev_page_shows_and_controls_etcd() {
     check_dev_page("raft", &[0, 1], &[]);
 }
 
 #[test]
-fn dev_page_kills_zookeeper_leader_and_partitions_link() {
+fn dev_page_shows_and_controls_zookeeper() {
     check_dev_page("ensemble", &[0, 1, 707, 1707], &["--zookeeper"]);
 }
 
@@ -122,7 +131,7 @@ fn member_name_is_html_escaped() {
     }
     let mut member = member.stderr(Stdio::null()).spawn().expect("spawn member");
     wait("the member to serve its page", || http_get(&client, "/quorate/").is_some());
-    browser.check("live.cjs", "text", &format!("{client}/quorate/"));
+    browser.check("live.cjs", "text", &format!("{client}/quorate"));
     member.kill().and_then(|()| member.wait()).expect("kill member");
 }
 

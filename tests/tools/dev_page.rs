@@ -283,6 +283,11 @@ fn wait_for_settled_views(urls: &[String]) -> Vec<Value> {
                 .is_some_and(|response| response.contains("<title>Quorate</title>")),
             "{url}"
         );
+        let redirect = http_get(url, "/quorate").expect("member responds").to_lowercase();
+        assert!(
+            redirect.starts_with("http/1.1 301") && redirect.contains("location: quorate/\r\n"),
+            "{redirect}"
+        );
         assert!(
             http_get(url, "/quorate/order")
                 .is_some_and(|response| response.starts_with("HTTP/1.1 404")),

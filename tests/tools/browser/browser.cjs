@@ -24,6 +24,21 @@ exports.says = async (page, selector, wanted) => {
   });
 };
 
+/** The center of an element. Unlike a click on a locator, a click there hits whatever is on top. */
+exports.center = async (locator) => {
+  await locator.scrollIntoViewIfNeeded();
+  const { x, y, width, height } = await locator.boundingBox();
+  return [x + width / 2, y + height / 2];
+};
+
+/** A double click whose second half arrives after the page has reacted to the first. */
+exports.doubleClick = async (page, locator, reacted) => {
+  await page.mouse.click(...await exports.center(locator));
+  await reacted();
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+};
+
 exports.run = async () => {
   const [address, name] = process.argv.slice(2);
   const wanted = name === "all" ? [...checks.keys()] : [name];

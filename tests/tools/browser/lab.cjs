@@ -1,5 +1,5 @@
 // Uses the laboratory as its readers do.
-const { check, expect, run, says } = require("./browser.cjs");
+const { center, check, doubleClick, expect, run, says } = require("./browser.cjs");
 const { mkdtempSync } = require("node:fs");
 const { tmpdir } = require("node:os");
 const { join } = require("node:path");
@@ -107,6 +107,8 @@ check("who leads, and why, is right for those who cannot win and for those who h
     ["R1/3", /^No leader/, /3 of 3 have voted for it, but too few responses have arrived/],
     ["R4/3", /^No leader/, /Members 1 and 2 are competing candidates.*member 1: 2 of 4.*member 2: 2 of 4/],
     ["R4/5", /^No leader/, /members 1 and 2 campaigned in term 1, and none won a majority/],
+    ["raft&cluster+3&run+2s&crash+1", /^No leader/, /^Member 1, the leader of term 1, is down/],
+    ["raft&cluster+3&run+2s&crash+1&restart+1", /^No leader/, /^Member 1, the leader of term 1, is running, but no longer leads/],
     ["Z5/5", /^No leader/, /Member 3, the leader of epoch 1, is down\. Member 1 votes for member 1/],
     // Two of three groups decide, one does not.
     ["Z7/4", /^6 leads epoch 1/, /majority in groups 1 and 2: 2 of 3 groups/],
@@ -217,6 +219,59 @@ check("a leader that is cut off is replaced, and follows once its links heal", a
   await page.goto(`${address}#raft&dance`);
   await says(page, "#trouble", /unknown command "dance"/);
   expect("what else is shown", await page.locator("#groups a").count(), 30);
+});
+
+check("an exported script runs its own protocol and commands", async (page, address) => {
+  await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+  for (const [protocol, other, who] of [["zab", "Raft", /^3 leads epoch 1/], ["raft", "ZooKeeper", /^1 leads term 1/]]) {
+    const link = `${address}#${protocol}&cluster+3&run+2s`;
+    await load(page, link);
+    await page.click("#script");
+    await says(page, "#shared", /^Copied/);
+    await page.click("#home");
+    await page.getByLabel(other, { exact: true }).check();
+    await page.click("#new summary");
+    await page.fill("#pasted", await page.evaluate(() => navigator.clipboard.readText()));
+    await page.click("#new button[type=submit]");
+    await page.waitForURL(link);
+    await says(page, "#who", who);
+  }
+
+  await page.click("#home");
+  for (const [script, message] of [["# protocol: paxos\ncluster 3", /^Unknown protocol “paxos”/], ["# cluster 3", /^The script has no commands/]]) {
+    await page.fill("#pasted", script);
+    expect("the field's error", await page.locator("#pasted").evaluate((field) => field.validationMessage), message);
+  }
+
+  const changed = await page.evaluate(async () => {
+    const [{ commandsUpTo, fromGolden, fromLink, toGolden, toLink }, { fetchStories, fetchStory }] = [await import("/script.js"), await import("/server.js")];
+    const films = await Promise.all((await fetchStories()).map(({ id }) => fetchStory(id)));
+    return films.flatMap((film) => film.takes.flatMap((_, take) => {
+      const script = { protocol: film.protocol, commands: commandsUpTo(film, { take, step: Infinity }) };
+      return [fromGolden(toGolden(film, take)), fromLink(toLink(script))].filter((read) => JSON.stringify(read) !== JSON.stringify(script));
+    }));
+  });
+  expect("the stories that an export changes", JSON.stringify(changed), "[]");
+});
+
+check("a click on a bar heals its own link, and a double click acts once", async (page, address) => {
+  for (const [count, links] of [[4, ["1-3", "2-4"]], [6, ["1-4", "2-5", "3-6"]], [9, ["1-5", "1-6", "2-6", "3-8"]]]) {
+    const script = `${address}#raft&cluster+${count}&${links.map((link) => `cut+${link}`).join("&")}`;
+    await load(page, script);
+    for (const [index, link] of links.entries()) {
+      const healed = `${script}&${links.slice(0, index + 1).map((link) => `heal+${link}`).join("&")}`;
+      await page.mouse.click(...await center(page.locator(`[data-link="${link}"] .bar`)));
+      await page.waitForURL(healed);
+    }
+  }
+
+  await load(page, `${address}#raft&cluster+3`);
+  const order = (name) => page.locator("#playground").getByRole("button", { name, exact: true });
+  await page.getByLabel("Script command").fill("wipe 2");
+  for (const [index, control] of [page.locator(`[data-link="1-2"]`), order("Cut 1–3"), order("Pause"), order("Kill"), order("Run"), order("100 ms")].entries()) {
+    await doubleClick(page, control, () => says(page, "#count", new RegExp(`of ${index + 2}$`)));
+  }
+  await page.waitForURL(`${address}#raft&cluster+3&cut+1-2&cut+1-3&pause+1&kill+1&wipe+2&run+100ms&run+100ms`);
 });
 
 check("what people type stays text", async (page, address) => {

@@ -24,18 +24,20 @@ pub fn write_key(
     with_client(endpoints, tls, async |client| {
         client.read(async |rpc| rpc.kv().put(request.clone()).await).await
     })
+    .map(drop)
 }
 
-/// Adds a voting member.
-pub fn add_member(endpoints: Vec<String>, tls: TlsArgs, peer_url: String) -> anyhow::Result<()> {
+/// Adds a voting member, and returns its ID.
+pub fn add_member(endpoints: Vec<String>, tls: TlsArgs, peer_url: String) -> anyhow::Result<u64> {
     let request = MemberAddRequest { peer_ur_ls: vec![peer_url], is_learner: false };
     with_client(endpoints, tls, async |client| {
         member::reconfigure(&client, async |rpc| rpc.cluster().member_add(request.clone()).await)
             .await
+            .map(|response| response.member.unwrap_or_default().id)
     })
 }
 
-/// Removes a member by name.
+/// Removes a member by ID or name.
 pub fn remove_member(endpoints: Vec<String>, tls: TlsArgs, name: String) -> anyhow::Result<()> {
     with_client(endpoints, tls, async |client| {
         let id = member::find(&client, &name).await?;
@@ -43,6 +45,7 @@ pub fn remove_member(endpoints: Vec<String>, tls: TlsArgs, name: String) -> anyh
             rpc.cluster().member_remove(MemberRemoveRequest { id }).await
         })
         .await
+        .map(drop)
     })
 }
 
@@ -50,9 +53,8 @@ fn with_client<T>(
     endpoints: Vec<String>,
     tls: TlsArgs,
     run: impl AsyncFnOnce(Client) -> Result<T>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<T> {
     let args = ConnectionArgs { endpoints, tls, ..Default::default() };
     let client = Client::new(&args, Policy { timeout: TIMEOUT, ..Policy::QUORATE })?;
-    block_on(run(client))?;
-    Ok(())
+    Ok(block_on(run(client))?)
 }

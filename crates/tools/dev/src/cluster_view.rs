@@ -5,15 +5,18 @@ use journal::{Event, StatusEvent};
 use runtime::page::is_short_pause;
 use runtime::status_client::{LinkReport, MemberReport};
 use std::collections::VecDeque;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 /// Maximum number of events kept for display.
 const EVENT_LOG_MAX: usize = 100;
 
 /// An event is dropped if it duplicates one of the last `DEDUP_EVENTS` events within
-/// `DEDUP_WINDOW_MS`.
+/// `DEDUP_WINDOW_MS`, and the situation has not changed since.
 const DEDUP_EVENTS: usize = 8;
 const DEDUP_WINDOW_MS: u64 = 30_000;
+
+/// Time after SIGSTOP in which a response may still be from before the signal.
+const PAUSE_GRACE: Duration = Duration::from_secs(1);
 
 /// The cluster's state as the supervisor sees it.
 #[derive(Debug)]
@@ -31,9 +34,14 @@ pub(super) struct Member {
     pub(super) client: String,
     pub(super) peer: String,
     pub(super) state: ProcessState,
+    /// When the supervisor took over the member. An earlier membership may lack it.
+    pub(super) added_at: Instant,
     /// The member was permanently removed from the cluster.
     pub(super) removed: bool,
-    /// Member id in hex. Empty until the first status report.
+    /// When the supervisor paused the process, if it is paused.
+    pub(super) paused_at: Option<Instant>,
+    /// Member id in hex. Empty until the first status report, unless the supervisor added the
+    /// member.
     pub(super) id: String,
     /// PID of the most recently spawned process, used to ignore responses that arrive after its
     /// exit.
@@ -108,7 +116,9 @@ impl ClusterView {
             client,
             peer,
             state: ProcessState::Down { reason: "not started yet".to_owned(), restart: None },
+            added_at: Instant::now(),
             removed: false,
+            paused_at: None,
             id: String::new(),
             last_pid: 0,
             report: None,
@@ -144,6 +154,7 @@ impl ClusterView {
         let member = &mut self.members[member];
         let text = format!("{} is down: {reason}", member.name);
         member.state = ProcessState::Down { reason, restart };
+        member.paused_at = None;
         member.report = None;
         self.insert_event(LogEntry { wall_ms: wall_ms(), text, origin: None });
     }
@@ -162,7 +173,8 @@ impl ClusterView {
         }
         let report = self.verify_report(index, report);
         let member = &mut self.members[index];
-        let Some(report) = report else {
+        let may_precede_pause = member.paused_at.is_some_and(|at| at.elapsed() < PAUSE_GRACE);
+        let Some(report) = report.filter(|_| !may_precede_pause) else {
             match &mut member.state {
                 ProcessState::Running { responsive: responsive @ true, managed: true, .. } => {
                     *responsive = false;
@@ -181,6 +193,8 @@ impl ClusterView {
             }
             return events;
         };
+        // Another process may have sent SIGCONT.
+        member.paused_at = None;
         // If the member was reported as unresponsive, report its recovery.
         let was_unresponsive =
             matches!(member.state, ProcessState::Running { responsive: false, .. });
@@ -212,11 +226,10 @@ impl ClusterView {
                 Some(replay_end).filter(|&replay_end| report.applied < replay_end);
         }
         member.last_decision = report.decisions.last().cloned().or(member.last_decision.take());
-        let is_new = member.id.is_empty();
-        member.id.clone_from(&report.id);
+        let new_id = member.id.is_empty().then(|| report.id.clone());
         member.report = Some(report);
-        if is_new {
-            self.replace_id_in_event_log(index);
+        if let Some(id) = new_id {
+            self.set_id(index, id);
         }
         for decision in decisions {
             let origin = (decision.event != Event::Unknown)
@@ -271,8 +284,9 @@ impl ClusterView {
         None
     }
 
-    /// Replaces a member's id with its name in events that were recorded before the id was known.
-    fn replace_id_in_event_log(&mut self, index: usize) {
+    /// Records a member's id, and replaces it with the name in earlier events.
+    pub(super) fn set_id(&mut self, index: usize, id: String) {
+        self.members[index].id = id;
         let flavor = self.flavor;
         let member = &self.members[index];
         if flavor == ClusterKind::Etcd {
@@ -294,6 +308,24 @@ impl ClusterView {
             .max_by_key(|member| member.report.as_ref().map(|report| report.term))
     }
 
+    /// Returns the name and term of the leader, or its id if it is not a supervised member.
+    pub(super) fn leadership(&self) -> Option<(&str, u64)> {
+        let supervised = self
+            .leader()
+            .and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
+        let reports = self.members.iter().filter_map(Member::current_report);
+        let followed = reports.filter_map(|report| Some((serving_leader(report)?, report.term)));
+        let external = followed.filter(|(id, _)| self.is_external(id));
+        external.chain(supervised).max_by_key(|(_, term)| *term)
+    }
+
+    /// Whether `id` is known to belong to no supervised member.
+    pub(super) fn is_external(&self, id: &str) -> bool {
+        self.members
+            .iter()
+            .all(|member| member.id != id && (member.removed || !member.id.is_empty()))
+    }
+
     pub(super) fn name_of(&self, id: &str) -> Option<&str> {
         self.members.iter().find(|member| member.id == id).map(|member| member.name.as_str())
     }
@@ -303,7 +335,7 @@ impl ClusterView {
         let Some(leader) = self.leader().and_then(|leader| leader.report.as_ref()) else {
             return false;
         };
-        self.members.iter().all(|member| {
+        self.members.iter().filter(|member| !member.removed).all(|member| {
             let follows = |report: &MemberReport| {
                 report.leader.as_ref() == Some(&leader.id) && report.term == leader.term
             };
@@ -311,17 +343,13 @@ impl ClusterView {
         })
     }
 
-    /// Returns a warning to append to a membership change message if members other than `index` are
+    /// Returns a warning to append to a membership change message if members other than `name` are
     /// unresponsive.
-    pub(super) fn unresponsive_peers_warning(&self, index: usize) -> String {
-        let others = self
-            .members
-            .iter()
-            .enumerate()
-            .filter(|(other, member)| *other != index && !member.removed);
+    pub(super) fn unresponsive_peers_warning(&self, name: &str) -> String {
+        let others = self.members.iter().filter(|member| member.name != name && !member.removed);
         let missing: Vec<&str> = others
-            .filter(|(_, member)| !member.responsive())
-            .map(|(_, member)| member.name.as_str())
+            .filter(|member| !member.responsive())
+            .map(|member| member.name.as_str())
             .collect();
         match &missing[..] {
             [] => String::new(),
@@ -344,9 +372,9 @@ impl ClusterView {
         let is_duplicate = |earlier: &LogEntry| {
             entry.wall_ms.abs_diff(earlier.wall_ms) < DEDUP_WINDOW_MS
                 && earlier.origin == entry.origin
-                && (entry.origin.is_some() || earlier.text == entry.text)
         };
-        if self.event_log.iter().rev().take(DEDUP_EVENTS).any(is_duplicate) {
+        let recent = self.event_log.iter().rev().take(DEDUP_EVENTS);
+        if recent.take_while(|earlier| !earlier.is_turning_point()).any(is_duplicate) {
             return;
         }
         let at = self
@@ -378,9 +406,31 @@ impl ClusterView {
     }
 }
 
+impl LogEntry {
+    /// Whether the situation has changed, so that an earlier event is news if it occurs again.
+    fn is_turning_point(&self) -> bool {
+        self.origin.as_ref().is_none_or(|(_, event)| {
+            matches!(
+                event,
+                Event::Started { .. }
+                    | Event::Paused { .. }
+                    | Event::Leading { .. }
+                    | Event::Following { .. }
+                    | Event::ContactRestored { .. }
+                    | Event::PeerReachable { .. }
+                    | Event::TlsFailureEnded { .. }
+                    | Event::DiskFreed { .. }
+                    | Event::RepairFinished { .. }
+                    | Event::MembershipChanged { .. }
+            )
+        })
+    }
+}
+
 impl Member {
     pub(super) fn responsive(&self) -> bool {
-        matches!(self.state, ProcessState::Running { responsive: true, .. })
+        self.paused_at.is_none()
+            && matches!(self.state, ProcessState::Running { responsive: true, .. })
     }
 
     pub(super) fn pid(&self) -> Option<u32> {
@@ -403,10 +453,10 @@ impl Member {
         if self.responsive() { self.report.as_ref() } else { None }
     }
 
-    /// Returns this member's report on its link to `other`, or `None` if this member is
+    /// Returns this member's report on its link to the member `id`, or `None` if this member is
     /// unresponsive.
-    pub(super) fn link_to(&self, other: &Member) -> Option<&LinkReport> {
-        self.current_report()?.links.iter().find(|link| link.id == other.id)
+    pub(super) fn link_to(&self, id: &str) -> Option<&LinkReport> {
+        self.current_report()?.links.iter().find(|link| link.id == id)
     }
 
     /// Returns the member's role, or its process state if the role is unknown.
@@ -419,6 +469,14 @@ impl Member {
             (ProcessState::Running { .. }, None) => "starting",
         }
     }
+}
+
+/// Returns the id of a member's leader. ZooKeeper names its leader before it serves.
+pub(super) fn serving_leader(report: &MemberReport) -> Option<&str> {
+    report
+        .leader
+        .as_deref()
+        .filter(|_| !matches!(report.role.as_str(), "looking" | "synchronizing"))
 }
 
 /// Returns the current Unix time in milliseconds.
@@ -521,6 +579,37 @@ mod tests {
             Some(MemberReport { decisions, ..report(IDS[2], "follower", 2, IDS[0], &[]) }),
         );
         assert_eq!(cluster.event_log.len(), 3, "{:?}", cluster.event_log);
+    }
+
+    #[test]
+    fn event_is_logged_again_after_its_recovery() {
+        let mut cluster = cluster();
+        let lost = Event::ContactLost { peer: IDS[0].to_owned(), elapsed_ms: 0 };
+        let restored = Event::ContactRestored { peer: IDS[0].to_owned(), elapsed_ms: 0 };
+        for event in [&lost, &restored, &lost, &lost, &restored] {
+            let origin = Some((1, event.clone()));
+            cluster.insert_event(LogEntry { wall_ms: 1, text: String::new(), origin });
+        }
+        assert_eq!(cluster.event_log.len(), 4, "{:?}", cluster.event_log);
+    }
+
+    #[test]
+    fn pause_ends_only_with_a_response_from_after_the_signal() {
+        let mut cluster = cluster();
+        let response = || Some(report(IDS[0], "leader", 2, IDS[0], &[]));
+        cluster.members[0].paused_at = Some(Instant::now() + Duration::from_secs(3600));
+        cluster.on_report(0, response());
+        assert_eq!(cluster.leadership(), None);
+        cluster.members[0].paused_at = Some(Instant::now() - PAUSE_GRACE);
+        cluster.on_report(0, response());
+        assert_eq!(cluster.leadership(), Some(("m1", 2)));
+    }
+
+    #[test]
+    fn external_leader_is_known_from_its_followers() {
+        let mut cluster = cluster();
+        cluster.on_report(1, Some(report(IDS[1], "follower", 3, "4444", &[])));
+        assert_eq!(cluster.leadership(), Some(("4444", 3)));
     }
 
     #[test]

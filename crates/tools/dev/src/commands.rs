@@ -6,6 +6,7 @@ use super::writer;
 use cli::processes::send;
 use rustix::process::Signal;
 use serde::Deserialize;
+use std::time::Instant;
 
 /// A command from the web page. Members are identified by name.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
@@ -29,8 +30,8 @@ pub(super) enum PageCommand {
     Steady(bool),
     /// Add a member.
     Add,
-    /// Remove the last member.
-    Remove,
+    /// Remove the member with this id, so that a repeated command removes no other.
+    Remove(String),
 }
 
 impl Supervisor {
@@ -55,7 +56,7 @@ impl Supervisor {
                     on.then(|| writer::write_continuously(self.target(), self.sender.clone()));
             }
             PageCommand::Add => self.add_member(),
-            PageCommand::Remove => self.remove_member(),
+            PageCommand::Remove(id) => self.remove_member(id),
         }
     }
 
@@ -70,17 +71,17 @@ impl Supervisor {
     }
 
     fn signal(&mut self, name: &str, signal: Signal) {
-        let Some(pid) =
-            self.find(name).and_then(|member| self.cluster.members[member].managed_pid())
+        let member = self.cluster.members.iter_mut().find(|member| member.name == name);
+        let Some((pid, member)) = member.and_then(|member| Some((member.managed_pid()?, member)))
         else {
             self.cluster.log(format!("{name} is not a running member started by `quorate dev`"));
             return;
         };
         let message = match signal {
-            Signal::STOP if self.feed.paused.insert(pid) => {
+            Signal::STOP if member.paused_at.replace(Instant::now()).is_none() => {
                 Some("paused (SIGSTOP): it neither sends nor processes messages")
             }
-            Signal::CONT if self.feed.paused.remove(&pid) => Some("resumed"),
+            Signal::CONT if member.paused_at.take().is_some() => Some("resumed"),
             _ => None,
         };
         send(pid, signal);

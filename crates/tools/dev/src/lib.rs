@@ -138,12 +138,12 @@ async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<()> {
         };
         match tokio::time::timeout_at(deadline, supervisor.next()).await {
             // An exit before the cluster has formed is a startup failure, such as a corrupt data
-            // directory.
-            Ok(SupervisorEvent::Down(member)) => {
+            // directory, unless the member has only now learned of its removal.
+            Ok(SupervisorEvent::Down(member)) if !supervisor.cluster.members[member].removed => {
                 let name = &supervisor.cluster.members[member].name;
                 bail!("{name} failed to start: {}", supervisor.last_log_message(member));
             }
-            Ok(_) if supervisor.cluster.leader().is_some() => {
+            Ok(_) if supervisor.cluster.leadership().is_some() => {
                 elected_at = elected_at.or_else(|| Some(Instant::now()))
             }
             Ok(_) => {}

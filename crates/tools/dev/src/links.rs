@@ -50,13 +50,10 @@ impl LinkController {
     }
 
     fn change(&mut self, [one, other]: [usize; 2], cut: bool, plans: &[MemberPlan]) {
-        let changed = if cut {
-            self.cut.insert(pair(one, other))
+        if cut {
+            self.cut.insert(pair(one, other));
         } else {
-            self.cut.remove(&pair(one, other))
-        };
-        if !changed {
-            return;
+            self.cut.remove(&pair(one, other));
         }
         let verb = if cut { "cut" } else { "heal" };
         for (member, to) in [(one, other), (other, one)] {
@@ -81,6 +78,7 @@ impl Supervisor {
     pub(super) fn cut(&mut self, names: &[String; 2], cut: bool) {
         let message = match resolve_link(&self.cluster, names) {
             Err(error) => format!("{error:#}"),
+            Ok([one, other]) if self.links.is_cut(one, other) == cut => return,
             Ok(ends) => {
                 self.links.change(ends, cut, &self.plans);
                 let [one, other] = names;

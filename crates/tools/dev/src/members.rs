@@ -1,4 +1,4 @@
-//! Adds and removes members from the keyboard: `a` adds one, `r` removes the last.
+//! Adds and removes members.
 
 use super::cluster_view::ProcessState;
 use super::flavor::ClusterKind;
@@ -10,8 +10,10 @@ use etcd_client::{TlsArgs, add_member, remove_member};
 
 /// A requested membership change and its result.
 pub(super) enum MemberChangeResult {
-    Added(MemberPlan, Result<()>),
-    Removed(usize, Result<()>),
+    /// The result is the member's id.
+    Added(MemberPlan, Result<u64>),
+    /// The index is `None` for a member that another client has added.
+    Removed(Option<usize>, Result<()>),
 }
 
 impl Supervisor {
@@ -28,21 +30,30 @@ impl Supervisor {
         self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
     }
 
-    /// Requests the removal of the last member, which then exits.
-    pub(super) fn remove_member(&mut self) {
-        let Some(last) = self.cluster.members.iter().rposition(|member| !member.removed) else {
-            return;
-        };
-        if !self.may_change() {
+    /// Requests the removal of the last supervised member.
+    pub(super) fn remove_last_member(&mut self) {
+        if let Some(last) = self.cluster.members.iter().rfind(|member| !member.removed) {
+            self.remove_member(last.id.clone());
+        }
+    }
+
+    /// Requests the removal of a member, which then exits.
+    pub(super) fn remove_member(&mut self, id: String) {
+        let members = &self.cluster.members;
+        let index = members.iter().position(|member| member.id == id);
+        let name = self.cluster.name_of(&id).unwrap_or(&id).to_owned();
+        if index.is_some_and(|index| members[index].removed) || !self.may_change() {
             return;
         }
+
         let endpoints = self.endpoints();
         let tls = self.tls();
-        let name = self.cluster.members[last].name.clone();
-        let warning = self.cluster.unresponsive_peers_warning(last);
+        let warning = self.cluster.unresponsive_peers_warning(&name);
         self.cluster.log(format!("removing {name} from the cluster{warning}"));
+        // The id of a member that has not responded since the start is unknown.
+        let target = if id.is_empty() { name } else { id };
         self.begin_change(move || {
-            MemberChangeResult::Removed(last, remove_member(endpoints, tls, name))
+            MemberChangeResult::Removed(index, remove_member(endpoints, tls, target))
         });
     }
 
@@ -53,6 +64,8 @@ impl Supervisor {
                  instead"
                     .to_owned(),
             );
+        } else if self.change_in_flight {
+            self.cluster.log("a membership change is in flight; try again after it".to_owned());
         }
         self.cluster.flavor == ClusterKind::Etcd && !self.change_in_flight
     }
@@ -72,14 +85,17 @@ impl Supervisor {
             MemberChangeResult::Added(_, Err(error)) => Err(error.context("failed to add member")),
             // The member is already known to be removed, so the result of the request does not
             // matter.
-            MemberChangeResult::Removed(member, _) if self.cluster.members[member].removed => {
+            MemberChangeResult::Removed(Some(member), _)
+                if self.cluster.members[member].removed =>
+            {
                 Ok(())
             }
             MemberChangeResult::Removed(_, Err(error)) => {
                 Err(error.context("failed to remove member"))
             }
-            MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
-            MemberChangeResult::Removed(member, Ok(())) => self.mark_removed(member),
+            MemberChangeResult::Added(new, Ok(id)) => self.start_added(new, id),
+            MemberChangeResult::Removed(Some(member), Ok(())) => self.mark_removed(member),
+            MemberChangeResult::Removed(None, Ok(())) => Ok(()),
         };
         if let Err(error) = result {
             self.cluster.log(format!("{error:#}"));
@@ -98,13 +114,14 @@ impl Supervisor {
         plan::record_removed(&self.plans()[member])
     }
 
-    fn start_added(&mut self, new: MemberPlan) -> Result<()> {
+    fn start_added(&mut self, new: MemberPlan, id: u64) -> Result<()> {
         let mut members: Vec<MemberPlan> = self.current_members().cloned().collect();
         members.push(new.clone());
         plan::write_added(&new, &members)?;
         self.cluster
             .log(format!("{} was added and will become a voter once it has caught up", new.name));
         self.cluster.add_member(&new.name, new.client(), new.peer());
+        self.cluster.set_id(self.cluster.members.len() - 1, format!("{id:x}"));
         self.supervise_added(new)
     }
 

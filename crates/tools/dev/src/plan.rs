@@ -176,13 +176,16 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>> {
     Ok(numbers.filter(|i| !removed.contains(&(i + 1))).map(member).collect())
 }
 
-/// Plans a member numbered after all of `members`. Returns `None` if its ports are out of range.
+/// Plans a member numbered after all of `members`, and after those that an earlier run has removed.
+/// Returns `None` if its ports are out of range.
 pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     let last = members.iter().max_by_key(|member| member.number)?;
-    let number = last.number + 1;
     let dir = last.data_dir.parent()?;
+    let removed = try_read_layout(dir).into_iter().flat_map(|layout| layout.removed);
+    let number = removed.fold(last.number, u16::max).checked_add(1)?;
     let name = format!("m{number}");
-    let client_port = last.client_port.checked_add(PORT_STRIDE)?;
+    let client_port =
+        last.client_port.checked_add(PORT_STRIDE.checked_mul(number - last.number)?)?;
     client_port.checked_add(last.flavor.highest_offset())?;
     Some(MemberPlan {
         flavor: last.flavor,

@@ -14,6 +14,8 @@ use tokio::sync::mpsc;
 
 /// Redraw interval while idle, which keeps the restart countdown current.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(250);
+/// Minimum interval between two presses of `r`, so that a held key removes only one member.
+const REMOVE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Widths of all columns except the last, which fills the remaining space.
 const COLUMN_WIDTHS: [usize; 6] = [6, 8, 13, 5, 8, 14];
@@ -36,7 +38,7 @@ pub(super) async fn show(
                 Some(KeyAction::Quit) | None => break Ok(()),
                 Some(KeyAction::Restart(member)) => supervisor.restart_member(member),
                 Some(KeyAction::Add) => supervisor.add_member(),
-                Some(KeyAction::Remove) => supervisor.remove_member(),
+                Some(KeyAction::Remove) => supervisor.remove_last_member(),
                 Some(KeyAction::Other) => {}
             },
             _ = supervisor.next() => {}
@@ -58,6 +60,7 @@ enum KeyAction {
 fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
     let (sender, receiver) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
+        let mut remove_pressed_at = None;
         while let Ok(event) = event::read() {
             let key = match event {
                 Event::Key(key) if key.kind == KeyEventKind::Release => continue,
@@ -70,7 +73,10 @@ fn keys() -> mpsc::UnboundedReceiver<KeyAction> {
                         KeyAction::Restart(digit as usize - '1' as usize)
                     }
                     KeyCode::Char('a') => KeyAction::Add,
-                    KeyCode::Char('r') => KeyAction::Remove,
+                    KeyCode::Char('r') => match remove_pressed_at.replace(Instant::now()) {
+                        Some(at) if at.elapsed() < REMOVE_INTERVAL_MIN => KeyAction::Other,
+                        _ => KeyAction::Remove,
+                    },
                     _ => KeyAction::Other,
                 },
                 _ => KeyAction::Other,

@@ -47,6 +47,8 @@ pub struct Member {
     pub pid: Option<u32>,
     /// Whether the page can kill and pause the member.
     pub ours: bool,
+    /// Whether another client has added the member to the cluster of `quorate dev`.
+    pub is_external: bool,
     /// Current term or epoch.
     pub era: Option<u64>,
     /// The values labeled by [`ClusterView::numbers`]. Empty if unknown.

@@ -1,11 +1,12 @@
 //! Collects the members' facts and request rates while a browser is connected.
 
-use super::super::cluster_view::{ClusterView, Member};
+use super::super::cluster_view::{ClusterView, Member, serving_leader};
 use super::super::flavor::ClusterKind;
+use super::super::links::LinkController;
 use health::{ClusterFacts, Contact, Product, RequestPoint, Verdict};
 use runtime::status_client::StatusClient;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -22,6 +23,8 @@ pub(super) struct Diagnosis(Vec<watch::Receiver<Report>>);
 #[derive(Default)]
 struct Report {
     facts: Option<ClusterFacts>,
+    /// When `facts` were requested.
+    requested_at: Option<Instant>,
     /// By Unix second. They outlive the member's process.
     requests: BTreeMap<u64, RequestPoint>,
 }
@@ -40,12 +43,14 @@ impl Diagnosis {
             while !sender.is_closed() {
                 let mut facts = None;
                 let mut requests = None;
+                let requested_at = Instant::now();
                 if is_viewed() {
                     requests = client.requests(&url, POLL_TIMEOUT).await;
                     facts = client.facts(&url, POLL_TIMEOUT).await;
                 }
                 sender.send_modify(|report| {
                     report.facts = facts;
+                    report.requested_at = Some(requested_at);
                     report.requests.extend(
                         requests.into_iter().flatten().map(|point| (point.wall_ms / 1000, point)),
                     );
@@ -57,34 +62,56 @@ impl Diagnosis {
         });
     }
 
-    /// Judges each member by its own report, because cut links hide members from each other. `None`
-    /// before the first report.
-    pub(super) fn verdict(&self, cluster: &ClusterView) -> Option<Verdict> {
+    /// Judges the members that the cluster lists, whichever client has added or removed them.
+    /// `None` before the first report.
+    pub(super) fn verdict(&self, cluster: &ClusterView, links: &LinkController) -> Option<Verdict> {
         let has_facts = self.0.iter().any(|report| report.borrow().facts.is_some());
         if !has_facts && cluster.members.iter().any(Member::responsive) {
             return None;
         }
-        let members = cluster.members.iter().zip(&self.0).filter(|(member, _)| !member.removed);
-        let members = members.map(|(member, own_report)| {
-            let entry = |report: &watch::Receiver<Report>| {
-                report
-                    .borrow()
-                    .facts
-                    .as_ref()?
-                    .members
-                    .iter()
-                    .find(|entry| entry.id == member.id)
-                    .cloned()
-            };
-            let reported = entry(own_report).or_else(|| self.0.iter().find_map(entry));
-            with_process_state(
-                reported.unwrap_or(health::Member { is_voter: true, ..Default::default() }),
-                member,
-            )
-        });
+
+        let membership = self.membership(cluster);
+        let is_listed = |member: &Member| {
+            membership.as_ref().is_none_or(|(requested_at, listed)| {
+                *requested_at < member.added_at
+                    || member.id.is_empty()
+                    || listed.iter().any(|entry| entry.id == member.id)
+            })
+        };
+        let supervised = cluster.members.iter().enumerate();
+        let mut members: Vec<_> = supervised
+            .filter(|(_, member)| !member.removed && is_listed(member))
+            .map(|(index, member)| with_process_state(self.entry(index, &member.id), member))
+            .collect();
+        let listed = membership.into_iter().flat_map(|(_, listed)| listed);
+        members.extend(listed.filter(|entry| cluster.is_external(&entry.id)));
+        for entry in &mut members {
+            mark_broken_links(entry, cluster, links);
+        }
+
         let product =
             if cluster.flavor == ClusterKind::Etcd { Product::Etcd } else { Product::ZooKeeper };
-        Some(health::judge(&ClusterFacts::new(product, members.collect())))
+        Some(health::judge(&ClusterFacts::new(product, members)))
+    }
+
+    /// The members according to the most advanced member, and the time of the request for them.
+    fn membership(&self, cluster: &ClusterView) -> Option<(Instant, Vec<health::Member>)> {
+        let reports = cluster.members.iter().zip(&self.0).filter_map(|(member, report)| {
+            let status = member.current_report().filter(|_| !member.removed)?;
+            let is_complete = !report.borrow().facts.as_ref()?.is_partial;
+            is_complete.then_some(((status.term, status.role == "leader", status.applied), report))
+        });
+        let report = reports.max_by_key(|(progress, _)| *progress)?.1.borrow();
+        Some((report.requested_at?, report.facts.as_ref()?.members.clone()))
+    }
+
+    /// Prefers a member's own report, because cut links hide members from each other.
+    fn entry(&self, index: usize, id: &str) -> health::Member {
+        let mut reports = self.0.get(index).into_iter().chain(&self.0);
+        let entry = reports.find_map(|report| {
+            report.borrow().facts.as_ref()?.members.iter().find(|entry| entry.id == id).cloned()
+        });
+        entry.unwrap_or(health::Member { is_voter: true, ..Default::default() })
     }
 
     /// The requests to all members.
@@ -125,8 +152,9 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
     if !member.responsive() {
         entry.facts = None;
     }
-    if let (Some(facts), Some(report)) = (&mut entry.facts, &member.report) {
-        facts.leader = report.leader.clone();
+    if let Some(report) = member.current_report() {
+        let facts = entry.facts.get_or_insert_default();
+        facts.leader = serving_leader(report).map(str::to_owned);
         facts.term = report.term;
         // Only ZooKeeper reports a zxid.
         facts.applied = Some(
@@ -134,6 +162,17 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
         );
     }
     entry
+}
+
+/// The members take seconds to notice a silent peer, and until then vouch for it.
+fn mark_broken_links(entry: &mut health::Member, cluster: &ClusterView, links: &LinkController) {
+    let index_of = |id: &str| cluster.members.iter().position(|member| member.id == id);
+    let own = index_of(&entry.id);
+    for link in entry.facts.iter_mut().flat_map(|facts| &mut facts.links) {
+        let Some(peer) = index_of(&link.peer) else { continue };
+        let is_cut = own.is_some_and(|own| links.is_cut(own, peer));
+        link.is_up &= cluster.members[peer].responsive() && !is_cut;
+    }
 }
 
 #[cfg(test)]
@@ -146,7 +185,7 @@ mod tests {
             [(30, Some(100)), (10, Some(500)), (5, None)].map(|(per_second, latency_us)| {
                 let requests =
                     BTreeMap::from([(7, RequestPoint { wall_ms: 7_300, per_second, latency_us })]);
-                watch::channel(Report { facts: None, requests }).1
+                watch::channel(Report { requests, ..Report::default() }).1
             });
         let diagnosis = Diagnosis(reports.into());
         assert_eq!(diagnosis.requests(8_000), []);

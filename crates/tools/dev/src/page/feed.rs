@@ -5,10 +5,11 @@ use super::super::flavor::ClusterKind;
 use super::super::links::LinkController;
 use super::super::writer::FinishedWrite;
 use super::diagnosis::Diagnosis;
+use health::{MemberVerdict, Verdict};
 use runtime::page::{self, EventText, LeaderHistory, Link, LinkState, Vote};
 use runtime::status_client::StatusClient;
 use serde::Serialize;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
@@ -26,8 +27,6 @@ pub(in super::super) struct ClusterViewPublisher {
     in_flight: Vec<u64>,
     /// Whether continuous writes are enabled.
     pub(in super::super) continuous_writes: bool,
-    /// PIDs of paused processes.
-    pub(in super::super) paused: BTreeSet<u32>,
 }
 
 /// The common cluster view, plus the fields that only the dev page shows.
@@ -50,7 +49,6 @@ impl ClusterViewPublisher {
             writes: VecDeque::new(),
             in_flight: Vec::new(),
             continuous_writes: false,
-            paused: BTreeSet::new(),
         }
     }
 
@@ -77,18 +75,23 @@ impl ClusterViewPublisher {
     /// Updates the history, and publishes a new view if a browser is connected.
     pub(in super::super) fn update(&mut self, cluster: &ClusterView, links: &LinkController) {
         let now = wall_ms();
-        self.paused
-            .retain(|&paused| cluster.members.iter().any(|member| member.pid() == Some(paused)));
-        let leader = cluster
-            .leader()
-            .and_then(|leader| Some((leader.name.as_str(), leader.report.as_ref()?.term)));
-        self.leader_history.record(now, leader);
+        self.leader_history.record(now, cluster.leadership());
         while self.writes.front().is_some_and(|write| write.at + RETENTION_MS < now) {
             self.writes.pop_front();
         }
         if !is_viewed(&self.view) {
             return;
         }
+
+        let verdict = self.diagnosis.verdict(cluster, links);
+        let members = member_views(cluster, verdict.as_ref());
+        let mut reigns = self.leader_history.all();
+        for reign in &mut reigns {
+            if let Some(member) = members.iter().find(|member| member.id == reign.leader) {
+                reign.leader.clone_from(&member.name);
+            }
+        }
+
         let events = cluster.event_log.iter().map(|entry| EventText {
             at: entry.wall_ms,
             text: entry.text.clone(),
@@ -100,16 +103,12 @@ impl ClusterViewPublisher {
             now,
             era: cluster.flavor.term_label(),
             numbers: ["log", "commit"],
-            members: cluster
-                .members
-                .iter()
-                .map(|member| self.member_view(cluster, member))
-                .collect(),
-            links: link_views(cluster, links),
+            links: link_views(cluster, &members, links),
+            members,
             votes: votes(cluster, now),
             story: events.collect(),
-            reigns: self.leader_history.all(),
-            verdict: self.diagnosis.verdict(cluster),
+            reigns,
+            verdict,
             requests: self.diagnosis.requests(now),
         };
         let view = DevView {
@@ -122,44 +121,75 @@ impl ClusterViewPublisher {
         let view: Arc<str> = serde_json::to_string(&view).expect("serialize to JSON").into();
         self.view.send_replace(view);
     }
+}
 
-    fn member_view(&self, cluster: &ClusterView, member: &Member) -> page::Member {
-        let report = member.current_report();
-        let (reason, restart) = match &member.state {
-            ProcessState::Down { reason, restart } => {
-                let remaining_secs =
-                    restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
-                (Some(reason.clone()), remaining_secs)
-            }
-            ProcessState::Running { .. } => (None, None),
-        };
-        let numbers = report.map_or_else(Default::default, |report| match cluster.flavor {
-            ClusterKind::Etcd => [report.log.to_string(), report.commit.to_string()],
-            ClusterKind::Zookeeper => [report.logged.clone(), report.committed.clone()],
-        });
-        let is_paused = member.pid().is_some_and(|pid| self.paused.contains(&pid));
-        let leader = report
-            .filter(|report| report.role != "leader")
-            .and_then(|report| cluster.name_of(report.leader.as_deref()?));
-        page::Member {
-            id: member.id.clone(),
-            name: member.name.clone(),
-            role: match () {
-                () if member.removed => "removed",
-                () if is_paused => "paused",
-                () => member.role(),
-            }
-            .to_owned(),
-            client: member.client.clone(),
-            pid: member.pid(),
-            ours: member.managed_pid().is_some(),
-            era: report.map(|report| report.term),
-            numbers,
-            follows: leader.map(str::to_owned),
-            why: reason,
-            restart,
-            removed: member.removed,
+/// Returns the supervised members in their order, and then those that other clients have added.
+fn member_views(cluster: &ClusterView, verdict: Option<&Verdict>) -> Vec<page::Member> {
+    let listed = verdict.map_or(&[][..], |verdict| &verdict.members);
+    let external = listed.iter().filter(|member| cluster.is_external(&member.id));
+    let supervised = cluster.members.iter().map(|member| supervised_view(cluster, member, verdict));
+    supervised.chain(external.map(external_view)).collect()
+}
+
+fn supervised_view(
+    cluster: &ClusterView,
+    member: &Member,
+    verdict: Option<&Verdict>,
+) -> page::Member {
+    let report = member.current_report();
+    let (reason, restart) = match &member.state {
+        ProcessState::Down { reason, restart } => {
+            let remaining_secs =
+                restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);
+            (Some(reason.clone()), remaining_secs)
         }
+        ProcessState::Running { .. } => (None, None),
+    };
+    let numbers = report.map_or_else(Default::default, |report| match cluster.flavor {
+        ClusterKind::Etcd => [report.log.to_string(), report.commit.to_string()],
+        ClusterKind::Zookeeper => [report.logged.clone(), report.committed.clone()],
+    });
+
+    let listed = |id: &str| verdict?.members.iter().find(|listed| listed.id == id);
+    let is_unlisted = verdict.is_some() && listed(&member.id).is_none();
+    let leader = report.filter(|report| report.role != "leader").and_then(|report| {
+        let id = report.leader.as_deref()?;
+        cluster.name_of(id).or_else(|| Some(&listed(id)?.name))
+    });
+
+    page::Member {
+        id: member.id.clone(),
+        name: member.name.clone(),
+        role: match () {
+            () if member.removed => "removed",
+            () if member.paused_at.is_some() => "paused",
+            () if is_unlisted => "removed",
+            () => member.role(),
+        }
+        .to_owned(),
+        client: member.client.clone(),
+        pid: member.pid(),
+        ours: member.managed_pid().is_some(),
+        is_external: false,
+        era: report.map(|report| report.term),
+        numbers,
+        follows: leader.map(str::to_owned),
+        why: reason,
+        restart,
+        // A process that has not learned of its removal keeps its controls.
+        removed: member.removed || (is_unlisted && member.pid().is_none()),
+    }
+}
+
+/// The page takes the role of such a member from the verdict.
+fn external_view(member: &MemberVerdict) -> page::Member {
+    page::Member {
+        id: member.id.clone(),
+        name: member.name.clone(),
+        role: "unknown".to_owned(),
+        is_external: true,
+        why: Some("added outside quorate dev, which does not run it".to_owned()),
+        ..page::Member::default()
     }
 }
 
@@ -169,13 +199,18 @@ fn is_viewed(view: &watch::Sender<Arc<str>>) -> bool {
 }
 
 /// Returns the link state for each pair of members, merged from the reports of both ends.
-fn link_views(cluster: &ClusterView, links: &LinkController) -> Vec<Link> {
-    let present: Vec<(usize, &Member)> =
-        cluster.members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
+fn link_views(
+    cluster: &ClusterView,
+    members: &[page::Member],
+    links: &LinkController,
+) -> Vec<Link> {
+    let report = |from: usize, to: &page::Member| cluster.members.get(from)?.link_to(&to.id);
+    let present: Vec<_> =
+        members.iter().enumerate().filter(|(_, member)| !member.removed).collect();
     let mut views = Vec::new();
     for (position, &(one, first)) in present.iter().enumerate() {
         for &(other, second) in &present[position + 1..] {
-            let reports = [first.link_to(second), second.link_to(first)];
+            let reports = [report(one, second), report(other, first)];
             let state =
                 reports.iter().flatten().map(|link| link.state).max().unwrap_or(LinkState::New);
             views.push(Link {

@@ -45,6 +45,18 @@ fn default_is_three_members_on_etcd_ports() {
 }
 
 #[test]
+fn added_member_does_not_reuse_the_data_of_a_removed_one() {
+    let (_root, dir, port) = temp_dir_and_port();
+    let options = options(&format!("--members 2 --base-port {port} --dir {}", dir.display()));
+    let members = plan(&options).expect("valid plan");
+    prepare(&options, &members).expect("prepare directory");
+    record_removed(&members[1]).expect("record removal");
+
+    let added = next(&plan(&options).expect("valid plan")).expect("ports are in range");
+    assert_eq!((added.name.as_str(), added.client_port), ("m3", port + 200));
+}
+
+#[test]
 fn out_of_range_ports_are_rejected() {
     let error = plan(&options("--base-port 65500 --members 2"))
         .expect_err("port 65600 is out of range")

@@ -23,15 +23,23 @@ export function showCatalogue(stories) {
 export function offerCluster(begin) {
   const form = find("new", HTMLFormElement);
   const isRaft = () => new FormData(form).get("protocol") === "raft";
-  form.addEventListener("change", () => {
+  const pasted = find("pasted", HTMLTextAreaElement);
+  // The protocol that a script names takes precedence, and the form shows it.
+  form.addEventListener("input", () => {
+    const { protocol, commands } = fromGolden(pasted.value);
+    const choice = [...form.querySelectorAll("input")].find(({ name, value }) => name === "protocol" && value === protocol);
+    if (choice) choice.checked = true;
+    const isEmpty = commands.length === 0 && pasted.value.trim() !== "";
+    pasted.setCustomValidity(protocol !== undefined && !choice ? say("bad_protocol", protocol) : isEmpty ? say("no_commands") : "");
     find("mechanisms", HTMLElement).hidden = !isRaft();
   });
+  pasted.addEventListener("invalid", () => pasted.closest("details")?.setAttribute("open", ""));
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const given = new FormData(form);
-    const pasted = fromGolden(String(given.get("script") ?? ""));
+    const { commands } = fromGolden(pasted.value);
     const mechanisms = ["prevote", "checkquorum", "lease"].map((name) => `${name}=${given.has(name) ? "on" : "off"}`);
     const cluster = ["cluster", String(given.get("count")), ...(isRaft() ? mechanisms : [])].join(" ");
-    begin({ protocol: isRaft() ? "raft" : "zab", commands: pasted.length > 0 ? pasted : [cluster] });
+    begin({ protocol: isRaft() ? "raft" : "zab", commands: commands.length > 0 ? commands : [cluster] });
   });
 }

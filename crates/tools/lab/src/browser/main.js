@@ -172,8 +172,9 @@ function offerOrders(film, place) {
   const act = playground.act.bind(playground);
   showOrders(find("playground", HTMLElement), { film, moment, chosen: stage.chosen ?? 1, canUndo: playground.canUndo }, { act, undo: () => playground.undo(), choose });
   find("ring", SVGSVGElement).onclick = (event) => {
-    const touched = event.target instanceof Element ? event.target.closest("[data-flight], [data-member], [data-link]") : null;
-    if (!(touched instanceof SVGElement) || !stage.editable) return;
+    const touched = stage.ring.clicked(event);
+    // A double click would heal the link that it has cut, or cut the link under a delivered message.
+    if (!(touched instanceof SVGElement) || !stage.editable || event.detail > 1) return;
     const { flight, member, link } = touched.dataset;
     const beside = find("moving", HTMLElement);
     if (flight) act([`deliver ${selecting(moment.flying[Number(flight)])}`], beside);

@@ -6,6 +6,7 @@ pub(super) const FILES: &[(&str, &str)] = &[
     ("index.html", include_str!("index.html")),
     ("page.css", include_str!("page.css")),
     ("svg.js", include_str!("svg.js")),
+    ("pointing.js", include_str!("../../../../common/runtime/src/page/browser/pointing.js")),
     ("words.js", include_str!("words.js")),
     ("moments.js", include_str!("moments.js")),
     ("links.js", include_str!("links.js")),

@@ -12,6 +12,11 @@ import { say } from "./words.js";
 const LISTED = 6;
 /** The most members that a cluster can have here. */
 const MEMBERS_MAX = 9;
+/** The keys of the buttons that may be pressed in quick succession. */
+const REPEATABLE = /^(timer|short|second|undo|write|all|hop|deliver .*)$/;
+
+/** The key of the button that was pressed last. */
+let pressedKey = "";
 
 /** What people typed stays when the panel is made anew. */
 const value = part("input", { type: "text", value: "x=1", maxlength: 100, autocomplete: "off", size: 8, "data-key": "value" });
@@ -46,8 +51,14 @@ export function showOrders(panel, { film, moment, chosen, canUndo }, { act, undo
  */
 function order(key, text, may, press) {
   const button = part("button", { type: "button", "data-key": key, "aria-disabled": String(!may) }, text);
-  button.addEventListener("click", () => {
+  // The first click of a double click may put another button under the pointer, such as "Wipe disk" after "Kill".
+  button.addEventListener("click", (event) => {
+    if (event.detail > 1 && !(key === pressedKey && REPEATABLE.test(key))) return;
+    pressedKey = key;
     if (may) press(button.parentElement ?? button);
+  });
+  button.addEventListener("keydown", (event) => {
+    if (event.repeat && event.key === "Enter" && !REPEATABLE.test(key)) event.preventDefault();
   });
   return button;
 }
@@ -184,6 +195,9 @@ function messageOrders(moment, act) {
 /** @param {Act} act */
 function anyOrder(act) {
   const form = part("form", { class: "orders" }, part("label", {}, say("command"), " ", typed), part("button", { "data-key": "go" }, say("go")));
+  form.addEventListener("click", (event) => {
+    if (event.detail > 1 && event.target instanceof HTMLButtonElement) event.preventDefault();
+  });
   form.addEventListener("submit", (event) => {
     event.preventDefault();
     const command = typed.value.trim();

@@ -149,9 +149,7 @@ function without(film, place, now) {
     const lost = term ? losers(film, place, term) : [];
     if (lost.length > 1) return say("split", enumerate(lost), term);
     if (reason) return sentence(say("told_by", reason.member, describeEvent(reason, film.era)));
-    const [last] = leaders(moment);
-    const gone = now.members.find((member) => member.id === last?.id);
-    if (gone) return say("fell", gone.id, say(film.era, last.era), say(gone.role === "paused" ? "is_paused" : "is_down"));
+    if (leaders(moment).length > 0) return fallen(film, place, now);
   }
   // A story may begin in the middle.
   if (now.members.some((member) => member.log.length > 0)) return say("earlier_gone");
@@ -159,7 +157,7 @@ function without(film, place, now) {
 }
 
 /**
- * That the last leader does not run any more.
+ * The present state of the last leader.
  * @param {Film} film
  * @param {Place} place
  * @param {Moment} now
@@ -168,7 +166,7 @@ function fallen(film, place, now) {
   for (const moment of backwards(film, place)) {
     const [last] = leaders(moment);
     const gone = now.members.find((member) => member.id === last?.id);
-    if (gone) return isRunning(gone) ? "" : say("fell", gone.id, say(film.era, last.era), say(gone.role === "paused" ? "is_paused" : "is_down"));
+    if (gone) return say("fell", gone.id, say(film.era, last.era), say(isRunning(gone) ? "is_back" : gone.role === "paused" ? "is_paused" : "is_down"));
   }
   return "";
 }

@@ -1,6 +1,7 @@
 // The members in a ring: who leads, who follows whom, whom they voted for, what is under way, what was lost, and timers that run down.
 import { drawBands } from "./bands.js";
 import { leaders, removed } from "./moments.js";
+import { markPointed, placeMarks, pointedAt, spotOnSegment } from "./pointing.js";
 import { piece, tint } from "./svg.js";
 import { say } from "./words.js";
 
@@ -22,10 +23,22 @@ export class Ring {
   /** The oldest message of each kind that is under way, and how far it has come. @type {Map<string, { dot: SVGElement, part: number }>} */
   #waiting = new Map();
   #traffic = piece("g", { class: "traffic" });
+  /** The links and the waiting messages. @type {import("./pointing.js").Target[]} */
+  #targets = [];
 
   /** @param {SVGSVGElement} svg */
   constructor(svg) {
     this.svg = svg;
+    markPointed(svg, () => this.#targets);
+  }
+
+  /**
+   * The member, link or message that a click is for.
+   * @param {MouseEvent} event
+   */
+  clicked(event) {
+    const member = event.target instanceof Element ? event.target.closest("[data-member]") : null;
+    return member ?? pointedAt(this.svg, event, this.#targets)?.element;
   }
 
   /**
@@ -36,6 +49,7 @@ export class Ring {
   show(moment, spans, how) {
     const bands = this.#arrange(moment.members, how.groups.length > 1 ? how.groups : []);
     this.#timers.clear();
+    this.#targets = [];
     this.#traffic = piece("g", { class: "traffic" });
     const gone = removed(moment);
     const nodes = moment.members.map((member) => {
@@ -100,8 +114,10 @@ export class Ring {
     const led = new Map(leaders(moment).map((leader) => [leader.id, leader]));
     const ids = moment.members.map((member) => member.id);
     const pairs = ids.flatMap((a, index) => ids.slice(index + 1).map((b) => /** @type {const} */ ([a, b])));
-    return pairs.map(([a, b]) => {
-      const [from, to] = [this.#places.get(a) ?? [0, 0], this.#places.get(b) ?? [0, 0]];
+    const segments = pairs.map(([a, b]) => this.#segment(a, b));
+    const marks = lost.size > 0 ? placeMarks(segments) : [];
+    return pairs.map(([a, b], index) => {
+      const [from, to] = segments[index];
       const line = { x1: from[0], y1: from[1], x2: to[0], y2: to[1] };
       const cuts = [[a, b], [b, a]].filter(([sender, receiver]) => lost.has(`${sender}-${receiver}`));
       const group = piece("g", { class: cuts.length === 2 ? "link cut" : "link", "data-link": `${a}-${b}` }, piece("line", line));
@@ -110,9 +126,9 @@ export class Ring {
         const follows = leader && member.id !== leader.id && [a, b].includes(member.id) && [a, b].includes(leader.id) && member.role !== "down";
         if (follows && !lost.has(`${leader.id}-${member.id}`)) group.append(piece("line", { ...line, class: `follows ${tint(member.era)}` }));
       }
-      // A bar in the middle; or close to the one that is not heard, if it hears the other.
-      if (cuts.length > 0) group.append(...this.#bar(cuts[0][0], cuts[0][1], cuts.length === 2));
-      group.append(piece("line", { ...line, class: "reach" }));
+      const bar = cuts.length > 0 ? this.#bar(cuts[0][0], cuts[0][1], cuts.length === 2 ? marks[index] : null) : null;
+      group.append(...bar?.shapes ?? [], piece("line", { ...line, class: "reach" }));
+      this.#targets.push({ element: group, segment: segments[index], mark: bar?.mark ?? null });
       return group;
     });
   }
@@ -120,15 +136,26 @@ export class Ring {
   /**
    * @param {number} from
    * @param {number} to
-   * @param {boolean} middle
+   * @returns {[Point, Point]}
+   */
+  #segment(from, to) {
+    return [this.#places.get(from) ?? [0, 0], this.#places.get(to) ?? [0, 0]];
+  }
+
+  /**
+   * A bar near the middle; or close to the one that is not heard, if it hears the other.
+   * @param {number} from
+   * @param {number} to
+   * @param {Point | null} middle
    */
   #bar(from, to, middle) {
-    const [[x1, y1], [x2, y2]] = [this.#places.get(from) ?? [0, 0], this.#places.get(to) ?? [0, 0]];
+    const segment = this.#segment(from, to);
+    const [[x1, y1], [x2, y2]] = segment;
     const length = Math.hypot(x2 - x1, y2 - y1) || 1;
-    const way = middle ? 0.5 : (this.#radius + 26) / length;
-    const [x, y, dx, dy] = [x1 + way * (x2 - x1), y1 + way * (y2 - y1), (-(y2 - y1) / length) * 10, ((x2 - x1) / length) * 10];
+    const mark = middle ?? spotOnSegment(segment, (this.#radius + 26) / length);
+    const [x, y, dx, dy] = [...mark, (-(y2 - y1) / length) * 10, ((x2 - x1) / length) * 10];
     const bar = piece("line", { x1: x - dx, y1: y - dy, x2: x + dx, y2: y + dy, class: "bar" });
-    return middle ? [bar] : [piece("line", { x1, y1, x2: x, y2: y, class: "vain" }), bar];
+    return { mark, shapes: middle ? [bar] : [piece("line", { x1, y1, x2: x, y2: y, class: "vain" }), bar] };
   }
 
   /**
@@ -195,6 +222,7 @@ export class Ring {
       const [cx, cy] = this.#between(flight.from, flight.to, part);
       const dot = piece("g", { class: "flying", "data-flight": index }, piece("circle", { cx, cy, r: SMALL }), piece("circle", { cx, cy, r: 13, class: "reach" }));
       dot.append(piece("title", {}, `${flight.from} → ${flight.to} ${flight.text}`));
+      this.#targets.push({ element: dot, segment: [[cx, cy], [cx, cy]], mark: [cx, cy] });
       if (!this.#waiting.has(kind(flight))) this.#waiting.set(kind(flight), { dot, part });
       return [dot];
     });

@@ -43,19 +43,21 @@ export function commandsUpTo(film, place) {
  * @param {number} take
  */
 export function toGolden(film, take) {
-  const about = "# Created in `quorate lab`. `UPDATE_GOLDENFILES=1 cargo test -p script` generates the expected output.";
+  const about = `# protocol: ${film.protocol}\n# Created in \`quorate lab\`. \`UPDATE_GOLDENFILES=1 cargo test -p script\` generates the expected output.`;
   const blocks = film.takes[take].steps.map(({ en, commands }) => [...(en ? [`# ${en}`] : []), ...commands, "---"].join("\n"));
   return `${[about, ...blocks].join("\n\n")}\n`;
 }
 
 /**
- * The commands of a pasted script, without its comments and what it printed.
+ * The protocol that a pasted script names, if any, and its commands, without its comments and what it printed.
  * @param {string} text
  */
 export function fromGolden(text) {
-  return text.split(/\n\s*\n/).flatMap((block) => {
+  const protocol = /^[ \t]*# protocol:(.*)/m.exec(text)?.[1].trim();
+  const commands = text.split(/\n\s*\n/).flatMap((block) => {
     const lines = block.split("\n").map((line) => line.trim());
     const end = lines.indexOf("---");
     return lines.slice(0, end < 0 ? lines.length : end).filter((line) => line && !line.startsWith("#"));
   });
+  return { protocol, commands };
 }

@@ -14,7 +14,7 @@ import { language, say } from "./words.js";
 /** @typedef {import("./moments.js").Beat} Beat */
 
 export class Stage {
-  #ring = new Ring(find("ring", SVGSVGElement));
+  ring = new Ring(find("ring", SVGSVGElement));
   /** @type {ReturnType<typeof spans>} */
   #spans = new Map();
   /** What was drawn last, so that only what is new is made anew. @type {import("./film").Take | null} */
@@ -58,7 +58,7 @@ export class Stage {
     }
     const [lost, groups] = [losses(film, place), groupsAt(take, moment)];
     const described = describe(moment, film.era, lost);
-    this.#ring.show(moment, this.#spans, { era: film.era, described, chosen: this.chosen, editable: this.editable, lost, groups });
+    this.ring.show(moment, this.#spans, { era: film.era, described, chosen: this.chosen, editable: this.editable, lost, groups });
     showLogs(find("members", HTMLUListElement), moment, film.era, hierarchy(take), step.en);
     find("clock", HTMLElement).textContent = say("clock", Math.round(moment.at));
     const moved = place.moment + 1 < step.moments.length ? step.moments[place.moment]?.moved : null;
@@ -83,7 +83,7 @@ export class Stage {
    */
   wind(film, place, passed, total) {
     const moment = momentAt(film, place);
-    this.#ring.wind(moment, this.#spans, passed, total);
+    this.ring.wind(moment, this.#spans, passed, total);
     find("clock", HTMLElement).textContent = say("clock", Math.round(moment.at + passed));
   }
 
@@ -92,7 +92,7 @@ export class Stage {
    * @param {number} way
    */
   travel(beat, way) {
-    this.#ring.travel(beat.moved, way, beat.pulse);
+    this.ring.travel(beat.moved, way, beat.pulse);
     const [first] = beat.moved;
     if (!first) return;
     const alike = beat.moved.filter((message) => message.from === first.from && message.text === first.text);

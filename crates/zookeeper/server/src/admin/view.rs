@@ -7,9 +7,9 @@ use crate::clients::Clients;
 use crate::health_facts::cluster_facts;
 use consensus::{NodeId, Position, Role, SmallMap};
 use hyper::header::{HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response};
 use runtime::page::{
-    ClusterView, EventText, HEADERS, Link, LinkState, Member, Vote, displayed_events, route,
+    ClusterView, EventText, Link, LinkState, Member, Vote, displayed_events, member_verdict, route,
     wall_ms,
 };
 use std::rc::Rc;
@@ -24,8 +24,8 @@ pub(super) async fn response<B>(
     }
     let resource = route(request.uri().path(), async || view(clients).await).await?;
     let mut response =
-        text_response(clients, StatusCode::OK, resource.content_type, resource.text.into_owned());
-    for (name, value) in HEADERS {
+        text_response(clients, resource.status(), resource.content_type, resource.text.to_string());
+    for (name, value) in resource.headers() {
         response
             .headers_mut()
             .insert(HeaderName::from_static(name), HeaderValue::from_static(value));
@@ -108,7 +108,7 @@ async fn view(clients: &Clients) -> ClusterView {
         votes: votes.filter(|vote| vote.is_fresh(now) && vote.from != vote.to).collect(),
         story: events.collect(),
         reigns: core.leader_history.borrow().all(),
-        verdict: Some(health::judge(&facts)),
+        verdict: Some(member_verdict(facts, &me.to_string(), core.serving())),
         requests: core.shared.recorders.requests(),
     }
 }

@@ -1,5 +1,6 @@
 // The links between members, and the votes that are sent over them.
 import { setAttributes, setText, shape } from "./dom.js";
+import { markPointed, placeMarks, pointedAt } from "./pointing.js";
 
 /** @typedef {import("./view").Link} Link */
 /** @typedef {import("./view").View} View */
@@ -12,7 +13,10 @@ const [TRAVEL, SHOWN] = [500, 3000];
 
 /**
  * @typedef {object} Line
- * @property {SVGElement} group
+ * @property {SVGElement} element
+ * @property {import("./pointing").Segment} segment
+ * @property {import("./pointing").Spot | null} mark the position of the cross, if the link is cut
+ * @property {() => void} toggle
  * @property {SVGElement} title
  * @property {SVGElement[]} lines
  * @property {SVGElement} cross
@@ -24,6 +28,12 @@ const [TRAVEL, SHOWN] = [500, 3000];
 /** @type {Map<string, Line>} */
 const lines = new Map();
 
+/** @param {SVGSVGElement} svg */
+export function listenToLinks(svg) {
+  markPointed(svg, () => [...lines.values()]);
+  svg.addEventListener("click", (event) => pointedAt(svg, event, [...lines.values()])?.toggle());
+}
+
 /**
  * @param {Element} parent
  * @param {View} view
@@ -32,15 +42,22 @@ const lines = new Map();
  */
 export function drawLinks(parent, view, places, act) {
   const now = Date.now();
-  const present = new Set(view.links.filter(({ between }) => between.every((name) => places.has(name))).map(keyOf));
-  for (const [key, { group }] of lines) {
+  const links = view.links.filter(({ between }) => between.every((name) => places.has(name)));
+  const present = new Set(links.map(keyOf));
+  for (const [key, { element }] of lines) {
     if (!present.has(key)) {
-      group.remove();
+      element.remove();
       lines.delete(key);
     }
   }
-  for (const link of view.links.filter((link) => present.has(keyOf(link)))) {
-    const line = lines.get(keyOf(link)) ?? create(parent, link, act);
+
+  const segments = links.map(({ between }) => /** @type {import("./pointing").Segment} */ (between.map((name) => places.get(name))));
+  const marks = links.some(({ state }) => state === "cut") ? placeMarks(segments) : [];
+  for (const [index, link] of links.entries()) {
+    const control = canCut(view, link) ? act : null;
+    const line = lines.get(keyOf(link)) ?? create(parent, link, control);
+    line.segment = segments[index];
+    line.mark = link.state === "cut" ? marks[index] : null;
     line.link = link;
     if (line.heard !== link.heard) [line.heard, line.at] = [link.heard, now];
     const [one, other] = link.between;
@@ -50,12 +67,21 @@ export function drawLinks(parent, view, places, act) {
     const isFollowed = follows(to, from);
     const [[x1, y1], [x2, y2]] = [places.get(from) ?? [0, 0], places.get(to) ?? [0, 0]];
     for (const segment of line.lines) setAttributes(segment, { x1, y1, x2, y2 });
-    setAttributes(line.cross, { transform: `translate(${(x1 + x2) / 2} ${(y1 + y2) / 2})` });
+    setAttributes(line.cross, { transform: `translate(${(line.mark ?? [(x1 + x2) / 2, (y1 + y2) / 2]).join(" ")})` });
     const beats = link.state !== "cut" && now - line.at < BEAT;
-    setAttributes(line.group, { class: `link ${link.state}${isFollowed ? " followed" : ""}${isFollowed && beats ? " beats" : ""}` });
+    setAttributes(line.element, { class: `link ${link.state}${isFollowed ? " followed" : ""}${isFollowed && beats ? " beats" : ""}` });
     setText(line.title, `${one} – ${other}: ${WORDS[link.state]}`);
-    if (act) setAttributes(line.group, { "aria-label": `${link.state === "cut" ? "Heal" : "Cut"} the link between ${one} and ${other}`, "aria-pressed": String(link.state === "cut") });
+    if (control) setAttributes(line.element, { "aria-label": `${link.state === "cut" ? "Heal" : "Cut"} the link between ${one} and ${other}`, "aria-pressed": String(link.state === "cut") });
   }
+}
+
+/**
+ * `quorate dev` can drop only the traffic between its own processes.
+ * @param {View} view
+ * @param {Link} link
+ */
+export function canCut(view, { between }) {
+  return !view.members.some(({ name, is_external }) => is_external && between.includes(name));
 }
 
 /** @type {Record<Link["state"], string>} */
@@ -77,14 +103,13 @@ function create(parent, link, act) {
   const cross = shape("path", { class: "cross", d: "M-7-7 7 7M-7 7 7-7" });
   group.append(title, wire, pulse, cross, touch);
   parent.append(group);
+  const toggle = () => act?.(line.link.state === "cut" ? { heal: line.link.between } : { cut: line.link.between });
   /** @type {Line} */
-  const line = { group, title, lines: [wire, pulse, touch], cross, heard: link.heard, at: 0, link };
-  const change = () => act?.(line.link.state === "cut" ? { heal: line.link.between } : { cut: line.link.between });
-  group.addEventListener("click", change);
+  const line = { element: group, segment: [[0, 0], [0, 0]], mark: null, toggle, title, lines: [wire, pulse, touch], cross, heard: link.heard, at: 0, link };
   group.addEventListener("keydown", (event) => {
     if (event.key === "Enter" || event.key === " ") {
       event.preventDefault();
-      change();
+      toggle();
     }
   });
   lines.set(keyOf(link), line);

@@ -24,7 +24,6 @@ let toggledAt = 0;
 let receivedAt = Date.now();
 
 find("add", HTMLButtonElement).addEventListener("click", () => act("add"));
-find("remove", HTMLButtonElement).addEventListener("click", () => act("remove"));
 steady.addEventListener("change", () => {
   toggledAt = Date.now();
   act({ steady: steady.checked });
@@ -33,8 +32,20 @@ find("write", HTMLFormElement).addEventListener("submit", (event) => {
   event.preventDefault();
   act({ write: find("text", HTMLInputElement).value });
 });
+// The first click of a double click changes what lies under the pointer, and a held key would repeat a command.
+addEventListener("click", (event) => event.detail > 1 && ignoreRepetition(event), true);
+addEventListener("keydown", (event) => event.repeat && ["Enter", " "].includes(event.key) && ignoreRepetition(event), true);
+// A browser does not reload the page if only the key in its URL changes.
+addEventListener("hashchange", () => location.reload());
 subscribe();
 setInterval(() => Date.now() - receivedAt > TIMEOUT_MS && showUnreachable(), 250);
+
+/** @param {Event} event */
+function ignoreRepetition(event) {
+  if (!(event.target instanceof Element && event.target.closest("button[type=button], #ring"))) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
 
 /** A member ends each response after one event, and the browser reconnects. */
 function subscribe() {
@@ -66,11 +77,22 @@ function showPending() {
   showEvents(view.story);
   find("write", HTMLFormElement).hidden = find("cutting", HTMLElement).hidden = !control;
   find("change", HTMLElement).hidden = !control || !view.members_change;
+  offerRemoval(members.findLast(({ role }) => role !== "removed"));
   find("writes", HTMLElement).hidden = !view.writes;
   find("own-links", HTMLElement).hidden = Boolean(view.writes);
   find("looking", HTMLElement).hidden = !view.writes || key !== "";
   if (view.writes_steadily === steady.checked) toggledAt = 0;
   if (Date.now() - toggledAt > 10_000) steady.checked = view.writes_steadily ?? false;
+}
+
+/**
+ * The command names the member that the button shows, whatever has changed since.
+ * @param {import("./verdict").MemberDisplay | undefined} last
+ */
+function offerRemoval(last) {
+  const button = find("remove", HTMLButtonElement);
+  setText(button, `Remove the last member${last ? ` (${last.label})` : ""}`);
+  button.onclick = last ? () => act({ remove: last.member.id }) : null;
 }
 
 /** @param {import("./view").Sentence[]} events */

@@ -1,6 +1,7 @@
 // A row for each member. Rows are updated in place, so that a button keeps the focus.
 import { append, setAttributes, setText } from "./dom.js";
 import { count, latency, period, size } from "./format.js";
+import { canCut } from "./links.js";
 
 /** @typedef {import("./view").Member} Member */
 /** @typedef {import("./view").Order} Order */
@@ -84,18 +85,18 @@ function connection({ pid, client, why, restart }) {
  * @param {Act} act
  */
 function createControls(parent, act) {
-  return (/** @type {Member} */ { name, role, ours, pid }, /** @type {View} */ view) => {
-    const links = view.links.filter(({ between }) => between.includes(name));
+  return (/** @type {Member} */ { name, role, ours, pid, is_external }, /** @type {View} */ view) => {
+    const links = view.links.filter((link) => link.between.includes(name) && canCut(view, link));
     const isIsolated = links.length > 0 && links.every((link) => link.state === "cut");
     /** @type {[string, boolean, Order[]][]} */
     const controls = [
       ["Kill", ours, [{ kill: name }]],
       role === "paused" ? ["Resume", ours, [{ continue: name }]] : ["Pause", ours, [{ pause: name }]],
-      ["Start", pid === null, [{ start: name }]],
+      ["Start", pid === null && !is_external, [{ start: name }]],
       [isIsolated ? "Reconnect" : "Isolate", links.length > 0, links.map(({ between }) => (isIsolated ? { heal: between } : { cut: between }))],
     ];
     for (const [index, [text, isEnabled, orders]] of controls.entries()) {
-      const button = parent.querySelectorAll("button")[index] ?? append(parent, "button");
+      const button = parent.querySelectorAll("button")[index] ?? Object.assign(append(parent, "button"), { type: "button" });
       setText(button, text);
       // The `disabled` attribute would remove the focus.
       setAttributes(button, { "aria-label": `${text} ${name}`, "aria-disabled": String(!isEnabled) });

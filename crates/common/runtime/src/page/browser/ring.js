@@ -1,6 +1,6 @@
 // The members in a ring. Elements are updated in place, so that a link can be clicked and keeps the focus.
 import { setAttributes, setText, shape } from "./dom.js";
-import { drawLinks, drawVotes } from "./links.js";
+import { drawLinks, drawVotes, listenToLinks } from "./links.js";
 import { MANY_MEMBERS } from "./verdict.js";
 
 const [WIDTH, HEIGHT] = [380, 270];
@@ -12,13 +12,16 @@ const SYMBOLS = new Map([["leader", "★"], ["down", "✕"], ["paused", "‖"], 
 const [links, votes, nodes] = ["links", "votes", "members"].map((kind) => shape("g", { class: kind }));
 
 /**
- * @param {Element} svg
+ * @param {SVGSVGElement} svg
  * @param {import("./view").View} view
  * @param {import("./verdict").MemberDisplay[]} members
  * @param {import("./members").Act | null} act null if the page is read-only
  */
 export function drawRing(svg, view, members, act) {
-  if (!links.parentNode) svg.append(links, nodes, votes);
+  if (!links.parentNode) {
+    svg.append(links, nodes, votes);
+    listenToLinks(svg);
+  }
   const radius = members.length < MANY_MEMBERS ? 19 : 13;
   svg.classList.toggle("many", members.length >= MANY_MEMBERS);
   const angles = members.map((_, index) => (2 * Math.PI * index) / members.length - Math.PI / 2);

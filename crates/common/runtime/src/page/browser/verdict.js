@@ -66,13 +66,13 @@ export function describeMembers(view) {
 }
 
 /**
- * A member knows only its own links, so the verdict takes precedence. `quorate dev` observes the processes themselves.
+ * A member knows only its own links, so the verdict takes precedence. `quorate dev` observes its own processes.
  * @param {View} view
  * @param {import("./view").Member} member
  * @param {import("./view").MemberVerdict | undefined} health
  */
 function displayedRole(view, member, health) {
-  if (view.writes || member.era !== null || !health || health.state === "unknown") return member.role;
+  if ((view.writes && !member.is_external) || member.era !== null || !health || health.state === "unknown") return member.role;
   if (health.state !== "up") return health.state;
   if (health.is_leader) return "leader";
   if (!health.is_voter) return view.era === "term" ? "learner" : "observer";

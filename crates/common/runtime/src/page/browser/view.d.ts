@@ -6,6 +6,7 @@ export interface Member {
   client: string;
   pid: number | null;
   ours: boolean;
+  is_external: boolean;
   era: number | null;
   /** Empty: not known. */
   numbers: [string, string];
@@ -101,4 +102,4 @@ export interface View {
 export type Order =
   | { kill: string } | { pause: string } | { continue: string } | { start: string }
   | { cut: [string, string] } | { heal: [string, string] }
-  | { write: string } | { steady: boolean } | "add" | "remove";
+  | { write: string } | { steady: boolean } | "add" | { remove: string };

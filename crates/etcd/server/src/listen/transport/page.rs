@@ -18,10 +18,11 @@ pub(super) async fn response(
     view: impl AsyncFnOnce() -> ClusterView,
 ) -> Option<Response<Body>> {
     let resource = page::route(path, view).await?;
-    let mut response = Response::new(Body::new(Full::new(Bytes::from(resource.text.into_owned()))));
+    let mut response = Response::new(Body::new(Full::new(Bytes::from(resource.text.to_string()))));
+    *response.status_mut() = resource.status();
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(resource.content_type));
-    for (name, value) in page::HEADERS {
+    for (name, value) in resource.headers() {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
     Some(response)
@@ -122,6 +123,9 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     let mut periods = ctx.status.leader_history();
     periods.iter_mut().for_each(|period| period.leader = ids_to_names(&period.leader));
 
+    let own_id = ctx.member_id.to_string();
+    let verdict = page::member_verdict((*facts).clone(), &own_id, status.leader.is_some());
+
     ClusterView {
         title: format!("{own_name}, etcd"),
         now,
@@ -132,7 +136,7 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
         votes,
         story: events.collect(),
         reigns: periods,
-        verdict: Some(health::judge(&facts)),
+        verdict: Some(verdict),
         requests: ctx.metrics.recorders.requests(),
     }
 }
