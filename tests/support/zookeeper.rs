@@ -209,6 +209,14 @@ impl Drop for Ensemble {
     }
 }
 
+/// The lines of zoo.cfg that serve `/metrics` on `port`.
+pub fn prometheus_settings(port: u16) -> String {
+    format!(
+        "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\
+         metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort={port}\n"
+    )
+}
+
 /// Builds a command for a script in `tests/zookeeper/kazoo`, with kazoo on `PYTHONPATH`.
 pub fn python(program: &str, arguments: &[&str]) -> Command {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../tests/zookeeper/kazoo");

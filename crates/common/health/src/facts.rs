@@ -103,6 +103,9 @@ pub struct MemberFacts {
     pub unbound_ports: Vec<String>,
     pub certificates: Vec<Certificate>,
     pub reload_failures: Vec<ReloadFailure>,
+    pub lockouts: Vec<Lockout>,
+    /// Identifies the CAs of the certificates that this member presents to its peers.
+    pub peer_issuer_ids: Vec<String>,
     /// Whether a new client was recently rejected at the limit on all connections.
     pub is_at_connection_limit: bool,
     /// Whether a client was recently denied a compaction, and the member does not compact
@@ -247,6 +250,34 @@ pub struct ReloadFailure {
     pub port: String,
     /// Such as "trusted CAs".
     pub files: String,
+}
+
+/// Clients or peers that TLS keeps from connecting to a port, or would at their next attempt.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Lockout {
+    pub port: String,
+    /// Whether the port is for the other members.
+    pub is_peer: bool,
+    pub cause: LockoutCause,
+    /// Number of hosts whose handshakes fail, or of open connections.
+    pub count: u64,
+    /// Some of the addresses and subjects. Never serialized, like [`Share::name`].
+    #[serde(skip)]
+    pub names: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum LockoutCause {
+    /// Handshakes keep failing. The text includes the remedy.
+    Handshakes { reason: String },
+    /// Connections are open, but their CA is no longer trusted. A self-signed certificate has no
+    /// name here.
+    UntrustedCa { name: Option<String>, id: String },
+    #[default]
+    #[serde(other)]
+    Unknown,
 }
 
 /// The largest contributor to a total.

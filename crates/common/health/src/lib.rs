@@ -1,7 +1,7 @@
 //! Judges the health of an etcd cluster or a ZooKeeper ensemble.
 //!
 //! ```text
-//!   Recorders ──▶ MemberFacts ──▶ ClusterFacts ──▶ judge ──▶ Verdict ──▶ terminal, status page, exit code
+//!   Recorders ──▶ MemberFacts ──▶ ClusterFacts ──▶ judge ──▶ Verdict ──▶ terminal, status page, exit code, metric
 //!   (each member)                 (any member, or a client)
 //! ```
 //!
@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod facts;
+mod metric;
 mod problem;
 mod recorders;
 mod terminal;
@@ -18,8 +19,10 @@ mod verdict;
 
 pub use facts::{
     Alarm, BackupFacts, Certificate, ClusterFacts, Contact, DiskSpace, Forgotten, LinkFacts,
-    Member, MemberFacts, Product, ReloadFailure, Share, SyncFacts, UnresolvedPeer,
+    Lockout, LockoutCause, Member, MemberFacts, Product, ReloadFailure, Share, SyncFacts,
+    UnresolvedPeer,
 };
+pub use metric::{SCRAPE_DELAY_MAX, problem_metric};
 pub use problem::{Kind, Problem, Severity};
 pub use recorders::{
     ClientRecorder, LinkRecorder, PendingSync, Recorders, RequestPoint, RequestTotals,

@@ -88,6 +88,8 @@ kinds! {
     RemovalUnconfirmed "removal_unconfirmed",
     ConnectionLimit "connection_limit",
     TlsReloadFailed "tls_reload_failed",
+    CaUntrusted "ca_untrusted",
+    HandshakesFailing "handshakes_failing",
     CompactionDenied "compaction_denied",
     QuotaLow "quota_low",
     DiskLow "disk_low",

@@ -3,6 +3,7 @@
 mod availability;
 mod backup;
 mod forgotten;
+mod lockout;
 mod membership;
 mod network;
 mod quorum;
@@ -92,6 +93,7 @@ pub fn judge(cluster: &ClusterFacts) -> Verdict {
     judgement.check_membership();
     judgement.check_network();
     judgement.check_resources();
+    judgement.check_lockouts();
     judgement.check_backup();
     judgement.finish()
 }

@@ -18,6 +18,8 @@ pub mod http_client;
 pub mod integrity;
 pub mod journal_queue;
 #[cfg(feature = "servers")]
+pub mod lockouts;
+#[cfg(feature = "servers")]
 pub mod management;
 pub mod memory_limit;
 pub mod open_files;

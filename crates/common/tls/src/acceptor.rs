@@ -7,10 +7,11 @@ use super::disconnect::OpenConnections;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::expiry::ExpiryMonitor;
+use super::failures::HandshakeFailures;
 use super::hosts::check_address;
 use super::material::TlsPaths;
 use super::reload::Reloading;
-use super::session::Session;
+use super::session::{IDLE_TIMEOUT, Session, stalled};
 use super::settings::Settings;
 use super::stream::{LastAlert, Socket, Stream};
 use super::subject::VerifiedPeerCertificate;
@@ -39,6 +40,7 @@ pub struct Acceptor {
     thread: HandshakeThread,
     expiry: ExpiryMonitor,
     connections: OpenConnections,
+    failures: HandshakeFailures,
 }
 
 /// The identity of the connecting client.
@@ -55,11 +57,13 @@ impl Acceptor {
         thread: HandshakeThread,
     ) -> std::result::Result<Acceptor, TlsSetupError> {
         let context = Arc::new(Reloading::new(settings, TlsPaths::for_server, ServerContext::new)?);
-        let (expiry, task) = ExpiryMonitor::new(context.clone())?;
-        thread.spawn(task);
         let connections =
             OpenConnections::monitor(&context, |context| context.tls.verifier.clone(), &thread);
-        Ok(Acceptor { context, thread, expiry, connections })
+        let failures = HandshakeFailures::default();
+        let (expiry, task) =
+            ExpiryMonitor::new(context.clone(), failures.clone(), connections.clone())?;
+        thread.spawn(task);
+        Ok(Acceptor { context, thread, expiry, connections, failures })
     }
 
     /// Whether a client without a certificate is rejected.
@@ -104,7 +108,7 @@ impl Acceptor {
     ) -> Result<(Stream, Option<VerifiedPeerCertificate>)> {
         let (mut session, socket, _) = self.handshake(socket, peer_ip).await?;
         let client = match trust {
-            Some(trust) => trust.verify(&mut session, &self.thread).await?,
+            Some(trust) => trust.verify(&mut session, peer_ip, &self.thread).await?,
             None => None,
         };
         Ok((Stream::secure(session, TcpStream::from_std(socket)?, LastAlert::default()), client))
@@ -129,9 +133,10 @@ impl Acceptor {
         socket: TcpStream,
         peer_ip: IpAddr,
     ) -> Result<(Session, StdStream, Option<Certificate>)> {
-        let (mut session, socket, client) =
-            self.thread.run(handshake(self.context.clone(), socket.into_std()?, peer_ip)).await??;
-        self.connections.add(&mut session);
+        let handshake =
+            handshake(self.context.clone(), self.failures.clone(), socket.into_std()?, peer_ip);
+        let (mut session, socket, client) = self.thread.run(handshake).await??;
+        self.connections.add(&mut session, peer_ip);
         Ok((session, socket, client))
     }
 }
@@ -139,18 +144,24 @@ impl Acceptor {
 /// Runs on the handshake thread.
 async fn handshake(
     context: Arc<Reloading<ServerContext>>,
+    failures: HandshakeFailures,
     socket: StdStream,
     peer_ip: IpAddr,
 ) -> Result<(Session, StdStream, Option<Certificate>)> {
+    let socket = TcpStream::from_std(socket)?;
+    let mut header = [0; 3];
+    timeout(IDLE_TIMEOUT, socket.peek(&mut header)).await.map_err(stalled)??;
+
     let (mut ssl, verification) = context.get().tls.connection(None)?;
     ssl.set_accept_state();
-    let result = timeout(
-        HANDSHAKE_TIMEOUT,
-        Session::handshake(ssl, verification, TcpStream::from_std(socket)?),
-    )
-    .await;
-    let (session, socket, client) =
-        result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
+    let result = timeout(HANDSHAKE_TIMEOUT, Session::handshake(ssl, verification.clone(), socket))
+        .await
+        .map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))?;
+    let (session, socket, client) = result.inspect_err(|error| {
+        let rejection = verification.get().and_then(|result| result.as_ref().err());
+        failures.record(peer_ip, &header, rejection, error);
+    })?;
+
     let settings = context.settings();
     if settings.check_client_addresses
         && let Some(client) = &client

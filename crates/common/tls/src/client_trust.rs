@@ -12,6 +12,7 @@ use super::subject::VerifiedPeerCertificate;
 use super::thread::HandshakeThread;
 use super::verifier::Verifier;
 use openssl::error::ErrorStack;
+use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::{fmt, io};
 
@@ -35,6 +36,7 @@ impl ClientTrust {
     pub(crate) async fn verify(
         &self,
         session: &mut Session,
+        peer_ip: IpAddr,
         thread: &HandshakeThread,
     ) -> io::Result<Option<VerifiedPeerCertificate>> {
         let connections = self.connections.get_or_init(|| {
@@ -53,7 +55,7 @@ impl ClientTrust {
 
         let client = thread.run(verify).await?;
         if client.is_some() {
-            connections.add(session);
+            connections.add(session, peer_ip);
         }
         Ok(client)
     }

@@ -6,6 +6,7 @@ use super::disconnect::OpenConnections;
 use super::encrypted_socket::EncryptedSocket;
 use super::error::TlsSetupError;
 use super::hosts::check_address;
+use super::lockout::Lockout;
 use super::material::TlsPaths;
 use super::policy::Policy;
 use super::reload::Reloading;
@@ -86,6 +87,11 @@ impl Connector {
     /// Takes the last TLS alert that a server sent to this connector or one of its clones.
     pub fn last_alert(&self) -> Option<String> {
         self.last_alert.take()
+    }
+
+    /// The servers of open connections that a new connection would reject.
+    pub fn lockouts(&self) -> Vec<Lockout> {
+        self.connections().map(OpenConnections::lockouts).unwrap_or_default()
     }
 
     /// Runs the TLS handshake and verifies the server against `host`, a DNS name or IP address.
@@ -192,10 +198,14 @@ impl Connector {
         let (mut session, socket, server) =
             result.map_err(|_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out"))??;
 
-        if let Some(connections) = self.config.get().and_then(|loaded| loaded.connections.as_ref())
-        {
-            connections.add(&mut session);
+        // A socket without an address has been reset. Its first read reports that.
+        if let (Some(connections), Ok(address)) = (self.connections(), socket.peer_addr()) {
+            connections.add(&mut session, address.ip());
         }
         Ok((session, socket, server))
+    }
+
+    fn connections(&self) -> Option<&OpenConnections> {
+        self.config.get()?.connections.as_ref()
     }
 }

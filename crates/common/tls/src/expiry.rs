@@ -1,8 +1,11 @@
-//! Reports on the certificates in use: when they expire, and which of their files cannot be
-//! reloaded.
+//! Reports on the certificates in use: when they expire, which of their files cannot be
+//! reloaded, and which peers they lock out.
 
 use super::context::ServerContext;
+use super::disconnect::OpenConnections;
 use super::error::TlsSetupError;
+use super::failures::HandshakeFailures;
+use super::lockout::Lockout;
 use super::material::{LoadedTlsFiles, Part, TlsPaths};
 use super::reload::Reloading;
 use super::settings::{CertificateAndKeyPaths, Settings};
@@ -29,6 +32,8 @@ struct Monitored {
     client: Option<Reloading<ChainValidity>>,
     /// The time of the last read on demand.
     read_at: Mutex<Option<Instant>>,
+    failures: HandshakeFailures,
+    connections: OpenConnections,
 }
 
 impl ExpiryMonitor {
@@ -36,6 +41,8 @@ impl ExpiryMonitor {
     /// files.
     pub(crate) fn new(
         server: Arc<Reloading<ServerContext>>,
+        failures: HandshakeFailures,
+        connections: OpenConnections,
     ) -> Result<(ExpiryMonitor, impl Future<Output = ()> + Send), TlsSetupError> {
         let settings = server.settings();
         let client = settings.client_identity.is_some().then(|| {
@@ -49,6 +56,8 @@ impl ExpiryMonitor {
             client: client.transpose()?,
             server,
             read_at: Mutex::default(),
+            failures,
+            connections,
         }));
         let shared = Arc::downgrade(&monitor.0);
         // The initial warnings are logged with the configuration warnings.
@@ -91,6 +100,16 @@ impl ExpiryMonitor {
         let parts =
             self.0.client.iter().flat_map(Reloading::unusable).chain(self.0.server.unusable());
         parts.collect::<BTreeSet<_>>().into_iter().map(Part::name).collect()
+    }
+
+    /// The peers that cannot connect to the acceptor, or could not connect again.
+    pub fn lockouts(&self) -> Vec<Lockout> {
+        [self.0.failures.lockouts(), self.0.connections.lockouts()].concat()
+    }
+
+    /// Identifies the CAs of the local certificates.
+    pub fn issuer_ids(&self) -> Vec<String> {
+        self.0.validities().map(|validity| validity.issuer_id).collect()
     }
 }
 

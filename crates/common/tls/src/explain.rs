@@ -8,8 +8,19 @@ const ALERT_OFFSET: c_int = 1000;
 
 /// A TLS protocol error, as opposed to a transport error.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct ProtocolError(String);
+#[error("{message}")]
+pub(crate) struct ProtocolError {
+    pub(crate) kind: ProtocolErrorKind,
+    message: String,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ProtocolErrorKind {
+    /// The peer has sent an alert.
+    Alert,
+    NoCertificate,
+    Other,
+}
 
 /// Whether a connection failed because either side rejected the other's certificate or settings, or
 /// the peer does not use TLS. A server may report the rejection only after the handshake.
@@ -21,20 +32,19 @@ pub fn is_rejection(error: &Error) -> bool {
 pub(crate) fn explain(error: openssl::ssl::Error) -> Error {
     error.into_io_error().unwrap_or_else(|error| {
         let first = error.ssl_error().and_then(|stack| stack.errors().first());
-        Error::new(
-            ErrorKind::InvalidData,
-            ProtocolError(first.map_or_else(|| error.to_string(), describe_error)),
-        )
+        let other = || ProtocolError { kind: ProtocolErrorKind::Other, message: error.to_string() };
+        Error::new(ErrorKind::InvalidData, first.map_or_else(other, describe_error))
     })
 }
 
-fn describe_error(error: &openssl::error::Error) -> String {
+fn describe_error(error: &openssl::error::Error) -> ProtocolError {
     if let Ok(alert) = u8::try_from(error.reason_code() - ALERT_OFFSET) {
-        return describe_alert(alert);
+        return ProtocolError { kind: ProtocolErrorKind::Alert, message: describe_alert(alert) };
     }
-    match error.reason().unwrap_or("unknown error") {
+    let message = match error.reason().unwrap_or("unknown error") {
         "peer did not return a certificate" => {
-            "client did not present the required certificate".to_owned()
+            let message = "client did not present the required certificate".to_owned();
+            return ProtocolError { kind: ProtocolErrorKind::NoCertificate, message };
         }
         "http request"
         | "https proxy request"
@@ -53,7 +63,8 @@ fn describe_error(error: &openssl::error::Error) -> String {
         }
         "callback failed" => "client sent an invalid server name (SNI)".to_owned(),
         reason => format!("TLS error: {reason}"),
-    }
+    };
+    ProtocolError { kind: ProtocolErrorKind::Other, message }
 }
 
 /// Describes an alert (RFC 8446 §6) and appends Go's error text, which operators search for.

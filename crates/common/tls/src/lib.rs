@@ -10,6 +10,8 @@
 //!   files ──▶ material ──▶ reload: read at each handshake, each part used once it is valid
 //!                             └──▶ disconnect: ends the open connections of revoked certificates
 //!
+//!   failures, disconnect ──▶ Lockout: the peers that cannot connect, or could not connect again
+//!
 //!   verifier ──▶ trust: OpenSSL validates the path ──▶ policy, hosts: the rules of Go or Java
 //! ```
 //!
@@ -32,6 +34,7 @@ mod encrypted_socket;
 mod error;
 mod expiry;
 mod explain;
+mod failures;
 mod ffi;
 mod frames;
 mod hosts;
@@ -40,6 +43,7 @@ mod issue;
 mod iterations;
 mod jks;
 mod known_peers;
+mod lockout;
 mod material;
 mod pem;
 mod pkcs12;
@@ -70,6 +74,7 @@ pub use ffi::ignore_system_configuration;
 pub use http::{HttpConnector, TcpConnector};
 pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed};
 pub use known_peers::{KnownPeers, mismatched_hosts};
+pub use lockout::{Lockout, LockoutCause};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};
 pub use store::{

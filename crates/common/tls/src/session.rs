@@ -20,6 +20,7 @@ use std::time::Duration;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 /// The maximum plaintext of a record (RFC 8446 §5.1).
@@ -94,8 +95,6 @@ impl Session {
             revocations: Vec::new(),
             is_revoked: false,
         };
-        let stalled =
-            |_| Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer");
         loop {
             let is_complete = match session.call(SslStream::do_handshake) {
                 Ok(()) => true,
@@ -310,6 +309,10 @@ impl Session {
             }
         })
     }
+}
+
+pub(crate) fn stalled(_: Elapsed) -> Error {
+    Error::new(ErrorKind::TimedOut, "TLS handshake timed out waiting for the peer")
 }
 
 impl Transport {

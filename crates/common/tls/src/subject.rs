@@ -2,7 +2,7 @@
 
 use super::certificate::Certificate;
 use x509_parser::asn1_rs::{BmpString, Tag, ToDer};
-use x509_parser::prelude::AttributeTypeAndValue;
+use x509_parser::prelude::{AttributeTypeAndValue, X509Name};
 
 /// A peer's certificate that passed verification.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -24,16 +24,15 @@ const KEYWORDS: [(&str, &str); 9] = [
 impl VerifiedPeerCertificate {
     /// The certificate's subject, as Java writes it: `CN=alice,OU=staff,O=example`.
     pub fn subject(&self) -> String {
-        let mut parts: Vec<String> = self
-            .0
-            .fields()
-            .subject()
-            .iter()
-            .map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+"))
-            .collect();
-        parts.reverse();
-        parts.join(",")
+        distinguished_name(self.0.fields().subject())
     }
+}
+
+pub(crate) fn distinguished_name(name: &X509Name<'_>) -> String {
+    let mut parts: Vec<String> =
+        name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
+    parts.reverse();
+    parts.join(",")
 }
 
 /// Formats one attribute, such as `CN=alice`.

@@ -2,6 +2,7 @@
 
 use super::certificate::{Certificate, date, is_issuer_candidate};
 use super::error::TlsSetupError;
+use super::lockout::issuer_id;
 use super::material::LoadedTlsFiles;
 use std::path::PathBuf;
 use x509_parser::prelude::ASN1Time;
@@ -16,6 +17,7 @@ pub(crate) struct ChainValidity {
     pub(crate) not_after: ASN1Time,
     /// A Unix timestamp in seconds. `None` without a CA file.
     pub(crate) ca_expiry: Option<i64>,
+    pub(crate) issuer_id: String,
 }
 
 impl ChainValidity {
@@ -38,6 +40,7 @@ impl ChainValidity {
             not_before,
             not_after,
             ca_expiry: ca_expiry(&identity.chain, &trusted),
+            issuer_id: issuer_id(&identity.chain[0]),
         })
     }
 

@@ -1,7 +1,7 @@
-//! The noisy client and the huge prefix in the verdict.
+//! The names in the verdict: the noisy client, the huge prefix and the clients that are locked out.
 
 use crate::query::{PollError, Query, Subject, poll};
-use health::{MemberFacts, Share};
+use health::{Lockout, MemberFacts, Share};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 use std::time::Duration;
@@ -39,6 +39,7 @@ pub(crate) fn huge_bytes_min(quota_bytes: Option<u64>) -> u64 {
 /// Whether [`name_dominants`] is worth a connection to this member.
 pub fn needs_names(facts: &MemberFacts, needs_prefix: bool) -> bool {
     facts.busiest_client.is_some()
+        || facts.lockouts.iter().any(|lockout| !lockout.is_peer)
         || needs_prefix && facts.size_bytes >= Some(huge_bytes_min(facts.quota_bytes))
 }
 
@@ -62,6 +63,17 @@ pub async fn name_dominants<E: Display>(
             named(poll(&Query::new(Subject::NoisyClient), timeout, &mut send).await)
     {
         facts.busiest_client = Some(client);
+    }
+    if !facts.lockouts.is_empty()
+        && let Ok((named, _)) = poll(&Query::new(Subject::Lockouts), timeout, &mut send).await
+    {
+        let named: Vec<(Lockout, Vec<String>)> = named;
+        for lockout in &mut facts.lockouts {
+            let is_same =
+                |other: &Lockout| other.port == lockout.port && other.cause == lockout.cause;
+            let same = named.iter().filter(|(other, _)| is_same(other));
+            lockout.names = same.flat_map(|(_, names)| names.clone()).collect();
+        }
     }
     // The facts lack the prefix until the first scan has finished, so ask in any case.
     if *needs_prefix {

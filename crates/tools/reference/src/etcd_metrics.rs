@@ -8,6 +8,12 @@ const METRICS: &[(&str, &str, &str, &str)] = &[
     ("etcd_server_is_leader", "gauge", "1 on the leader", ""),
     ("etcd_server_is_learner", "gauge", "1 on a learner", ""),
     (
+        "quorate_problem",
+        "gauge",
+        "by `kind` of [problem](../problems.md) in the cluster: 0 none, 1 notice, 2 warning, 3 critical",
+        "not in etcd",
+    ),
+    (
         "quorate_member_promotion_overdue",
         "gauge",
         "1 if a member added as a voter has not been promoted after 10 election timeouts",

@@ -3,7 +3,7 @@
 use super::table::{code, table};
 
 /// Name, type and description.
-const METRICS: [(&str, &str, &str); 86] = [
+const METRICS: [(&str, &str, &str); 87] = [
     ("avg_latency", "gauge", "average request latency, in ms"),
     ("max_latency", "gauge", "maximum request latency, in ms"),
     ("min_latency", "gauge", "minimum request latency, in ms"),
@@ -18,6 +18,12 @@ const METRICS: [(&str, &str, &str); 86] = [
     ("approximate_data_size", "gauge", "bytes of all paths and data"),
     ("global_sessions", "gauge", "ensemble-wide sessions"),
     ("local_sessions", "gauge", "sessions local to this server (`localSessionsEnabled`)"),
+    (
+        "quorate_problem",
+        "gauge",
+        "only in `/metrics`: by `kind` of [problem](../problems.md) in the ensemble: 0 none, 1 notice, \
+         2 warning, 3 critical. Not in Java",
+    ),
     (
         "quorate_client_certificate_expiry_timestamp_seconds",
         "gauge",

@@ -1,4 +1,4 @@
-//! Collects the facts for [`health::judge`]. Peers are queried only while an operator is looking.
+//! Collects the facts for [`health::judge`]. Peers are queried only on demand.
 
 mod own;
 
@@ -12,7 +12,7 @@ use runtime::page::LinkState;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zookeeper_health::{ClientPorts, EnsembleReport, ServerReport, members};
 
 /// Minimum timeout for the peers' reports. It grows with `tickTime`.
@@ -42,6 +42,13 @@ pub(crate) async fn cluster_facts(clients: &Clients) -> ClusterFacts {
     let ensemble = &clients.core().health.ensemble;
     ensemble.try_get(REFRESH_AGE);
     ensemble.get(STALE_AGE).await.cluster.clone()
+}
+
+/// The verdict as a metric. While a peer is slow to respond, it is that of the previous scrape.
+pub(crate) async fn problem_metric(clients: &Clients) -> String {
+    let previous = || Some(clients.core().health.ensemble.try_get(Duration::MAX)?.cluster.clone());
+    let facts = timeout(health::SCRAPE_DELAY_MAX, cluster_facts(clients)).await;
+    health::problem_metric(&facts.ok().or_else(previous).unwrap_or_default())
 }
 
 async fn tick(clients: &Clients) {

@@ -5,7 +5,7 @@
 
 use crate::config::Config;
 use consensus::{Instant, StateMachine};
-use health::Share;
+use health::{Lockout, Share};
 use usage::{
     DataVersion, KeySyntax, Query, Sampled, SampledRequest, Space, SpaceScan, Usage, VIRTUAL_NODE,
 };
@@ -84,6 +84,11 @@ impl ServerUsage {
             "sasl" | "x509" => Some(&id.id),
             _ => None,
         }
+    }
+
+    /// See [`Usage::anonymize`].
+    pub(crate) fn anonymize(&self, lockouts: Vec<Lockout>) -> Vec<Lockout> {
+        self.usage.anonymize(lockouts)
     }
 
     pub(crate) fn noisy_client(&self, now: Instant) -> Option<Share> {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::{Alarm, Certificate, Contact, DiskSpace, Share, SyncFacts};
+use crate::{Alarm, Certificate, Contact, DiskSpace, Lockout, LockoutCause, Share, SyncFacts};
 
 /// A healthy cluster that member 0 leads.
 fn cluster(size: usize) -> ClusterFacts {
@@ -259,6 +259,51 @@ fn each_fact_raises_only_its_own_problem() {
         change(facts(&mut cluster, 2));
         assert_eq!(outcome(&cluster), (vec![kind], Some(tolerates), code));
     }
+}
+
+#[test]
+fn untrusted_peer_connection_counts_until_its_member_has_a_new_certificate() {
+    let mut cluster = cluster(3);
+    for (id, issuer) in ["new", "new", "old"].into_iter().enumerate() {
+        facts(&mut cluster, id).peer_issuer_ids = vec![issuer.to_owned()];
+    }
+    let lockout = |cause| Lockout {
+        port: "peer".to_owned(),
+        is_peer: true,
+        cause,
+        count: 2,
+        names: Vec::new(),
+    };
+    facts(&mut cluster, 0).lockouts = vec![
+        lockout(LockoutCause::UntrustedCa { name: Some("CN=ca".to_owned()), id: "old".to_owned() }),
+        lockout(LockoutCause::Handshakes { reason: "any".to_owned() }),
+    ];
+    assert_eq!(outcome(&cluster), (vec![Kind::CaUntrusted], Some(1), 1));
+    assert_eq!(judge(&cluster).problems[0].members, ["2"]);
+
+    facts(&mut cluster, 2).peer_issuer_ids = vec!["new".to_owned()];
+    assert_eq!(outcome(&cluster), (vec![], Some(1), 0));
+
+    // Go etcd and Java ZooKeeper do not report their certificates.
+    facts(&mut cluster, 2).peer_issuer_ids.clear();
+    assert_eq!(outcome(&cluster), (vec![Kind::CaUntrusted], Some(1), 1));
+}
+
+#[test]
+fn metric_has_the_severity_of_every_kind() {
+    let mut cluster = cluster(3);
+    facts(&mut cluster, 0).recent_repairs = 1;
+    kill(&mut cluster, 1);
+    kill(&mut cluster, 2);
+    let text = crate::problem_metric(&cluster);
+    let samples: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix("quorate_problem{kind=")).collect();
+    assert_eq!(samples.len(), Kind::ALL.len());
+    assert_eq!(
+        samples.into_iter().filter(|sample| !sample.ends_with(" 0")).collect::<Vec<_>>(),
+        [r#""member_down"} 2"#, r#""no_quorum"} 3"#, r#""storage_repaired"} 1"#]
+    );
+    assert_eq!(crate::problem_metric(&ClusterFacts::default()), "");
 }
 
 #[test]

@@ -128,6 +128,12 @@ impl Diagnosis {
         facts
     }
 
+    /// The verdict as a metric. While a peer is slow to respond, it is that of the previous scrape.
+    pub(crate) async fn problem_metric(&self) -> String {
+        let facts = timeout(health::SCRAPE_DELAY_MAX, self.recent_facts()).await;
+        health::problem_metric(&facts.unwrap_or_else(|_| self.collected.borrow().1.clone()))
+    }
+
     /// This member's response to a peer.
     pub(crate) async fn report(self: &Arc<Self>) -> Member {
         Member {
@@ -145,6 +151,7 @@ impl Diagnosis {
         let status = self.status.status();
         let storage = self.status.integrity().status();
         let recorders = &self.transport.shared.metrics.recorders;
+        let tls = &self.transport.shared.metrics.certificates;
         let links = self.links(&status);
 
         // The keyspace is an empty placeholder while the data file is being repaired, so omit the
@@ -178,7 +185,9 @@ impl Diagnosis {
             is_withdrawn: self.transport.shared.own_condition().is_withdrawn,
             has_stalled_writes: status.write_timed_out_at.is_some(),
             certificates: known.certificates.clone(),
-            reload_failures: self.transport.shared.metrics.certificates.reload_failures(),
+            reload_failures: tls.reload_failures(),
+            lockouts: self.usage.usage.anonymize(tls.lockouts()),
+            peer_issuer_ids: tls.peer_issuer_ids(),
             has_diverged: self.status.startup() == StartupState::Diverged,
             is_at_connection_limit: recorders.clients.is_at_limit(),
             has_denied_compaction: recorders.clients.has_denied_compaction(),

@@ -1,10 +1,11 @@
 //! The expiry of the member's own certificates. A port without TLS has no metric.
 
-use health::{Certificate, ReloadFailure};
+use health::{Certificate, Lockout, ReloadFailure};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use runtime::lockouts;
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 use tls::ExpiryMonitor;
@@ -30,6 +31,18 @@ impl CertificateExpiry {
         self.monitors()
             .flat_map(|(port, monitor)| ReloadFailure::of_port(port, monitor.unusable_files()))
             .collect()
+    }
+
+    /// The result names clients.
+    pub(crate) fn lockouts(&self) -> Vec<Lockout> {
+        self.monitors()
+            .flat_map(|(port, monitor)| lockouts::of_port(port, port == "peer", monitor.lockouts()))
+            .collect()
+    }
+
+    pub(crate) fn peer_issuer_ids(&self) -> Vec<String> {
+        let peer = self.monitors().find(|(port, _)| *port == "peer");
+        peer.map(|(_, monitor)| monitor.issuer_ids()).unwrap_or_default()
     }
 
     fn monitors(&self) -> impl Iterator<Item = (&'static str, &ExpiryMonitor)> {

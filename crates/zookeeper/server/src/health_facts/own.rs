@@ -6,8 +6,9 @@ use crate::config::Config;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::ProtocolStatus;
 use consensus::{NodeId, Role};
-use health::{Certificate, DiskSpace, Forgotten, LinkFacts, MemberFacts, ReloadFailure};
+use health::{Certificate, DiskSpace, Forgotten, LinkFacts, Lockout, MemberFacts, ReloadFailure};
 use replica::SpaceLevel;
+use runtime::lockouts::of_port;
 use runtime::unresolved::unresolved_peers;
 use std::time::{Duration, Instant};
 use tls::ExpiryMonitor;
@@ -80,6 +81,13 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
         reload_failures: monitors(core)
             .flat_map(|(port, files)| ReloadFailure::of_port(port, files.unusable_files()))
             .collect(),
+        lockouts: clients.usage.anonymize(lockouts(core)),
+        peer_issuer_ids: core
+            .config()
+            .peer_tls
+            .iter()
+            .flat_map(|tls| tls.expiry().issuer_ids())
+            .collect(),
         is_at_connection_limit: recorders.clients.is_at_limit(),
         stalled_watchers: recorders.clients.stalled_watchers(),
         is_repairing: storage.repairing,
@@ -150,6 +158,16 @@ fn monitors(
         },
     ];
     monitors.into_iter().flatten()
+}
+
+fn lockouts(core: &ReplicaThreadState) -> Vec<Lockout> {
+    let config = core.config();
+    let ports = [
+        core.active_client_tls().map(|tls| of_port("client", false, tls.expiry().lockouts())),
+        config.admin_tls.as_ref().map(|tls| of_port("admin", false, tls.expiry().lockouts())),
+        config.peer_tls.as_ref().map(|tls| of_port("quorum", true, tls.lockouts())),
+    ];
+    ports.into_iter().flatten().flatten().collect()
 }
 
 /// Records which links have received data, and forgets old quota rejections.

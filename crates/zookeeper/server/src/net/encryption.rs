@@ -100,6 +100,11 @@ impl PeerTls {
         self.acceptor.expiry()
     }
 
+    /// Covers both directions, because only one of two servers dials the other.
+    pub(crate) fn lockouts(&self) -> Vec<tls::Lockout> {
+        [self.acceptor.expiry().lockouts(), self.connector.lockouts()].concat()
+    }
+
     /// Performs the TLS handshake, if enabled, on an outgoing connection to the peer at
     /// `endpoints`.
     pub(crate) async fn connect(

@@ -186,6 +186,7 @@ async fn run_checks(
 
 async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<Body> {
     let content_type = if is_openmetrics { OPENMETRICS } else { PROMETHEUS_TEXT };
+    let problems = ctx.diagnosis.problem_metric().await;
     if let Ok(Ok(KeyspaceResponse::LeaseCounts(counts))) =
         ctx.handle.request(Operation::LocalRead(Query::LeaseCounts)).await
     {
@@ -209,12 +210,13 @@ async fn metrics(ctx: &ClientServiceContext, is_openmetrics: bool) -> Response<B
             text(
                 StatusCode::OK,
                 content_type,
-                ctx.metrics.text(
-                    &ctx.status.status(),
-                    &machine,
-                    &ctx.status.integrity().status(),
-                    is_openmetrics,
-                ),
+                problems
+                    + &ctx.metrics.text(
+                        &ctx.status.status(),
+                        &machine,
+                        &ctx.status.integrity().status(),
+                        is_openmetrics,
+                    ),
             )
         }
         None => {
