@@ -1,6 +1,8 @@
 //! Tests for both products: certificates, upgrades, systemd units, manifests and the manual.
 
 pub mod alerts;
+pub mod alerts_on_members;
+pub mod ca_rotation;
 pub mod certificate_expiry;
 pub mod compatibility;
 pub mod environments;

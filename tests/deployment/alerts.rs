@@ -14,11 +14,12 @@ use std::process::Command;
 /// An alert with its severity, series that fire it, and similar series that do not.
 ///
 /// Series are separated by `;`. Each is `METRIC[,LABEL="VALUE"] VALUES...`, with values for each
-/// pod. `A+B` starts at A, and grows by B per minute.
+/// pod. `A+B` starts at A, and grows by B per minute. `AxN|BxM` is A for N minutes, then B for M.
 type Case = (&'static str, &'static str, &'static str);
 
 const SLOW_CALLS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",le="0.1" 0; grpc_server_handling_seconds_bucket,grpc_type="unary",le="5" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",le="+Inf" 0+9"#;
 const FAST_CALLS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",le="0.1" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",le="+Inf" 0+9"#;
+const WAITING_LOCKS: &str = r#"grpc_server_handling_seconds_bucket,grpc_type="unary",grpc_method="Lock",le="5" 0+9; grpc_server_handling_seconds_bucket,grpc_type="unary",grpc_method="Lock",le="+Inf" 0+9"#;
 
 const ETCD: &[Case] = &[
     ("MembersDown critical", "up 1 1 0", "up 1 1 1"),
@@ -28,6 +29,12 @@ const ETCD: &[Case] = &[
         "HighNumberOfLeaderChanges warning",
         "etcd_server_leader_changes_seen_total 0+1",
         "etcd_server_leader_changes_seen_total 0+0.1 0+0.1 0+0.1",
+    ),
+    // Quiet: the member with the highest count restarts.
+    (
+        "HighNumberOfLeaderChanges warning",
+        "etcd_server_leader_changes_seen_total 9x50|15x10",
+        "etcd_server_leader_changes_seen_total 9x50|1x10 8",
     ),
     (
         "HighNumberOfFailedGRPCRequests warning",
@@ -40,6 +47,7 @@ const ETCD: &[Case] = &[
         r#"grpc_server_handled_total,grpc_code="OK" 0+98; grpc_server_handled_total,grpc_code="Internal" 0+2"#,
     ),
     ("GRPCRequestsSlow critical", SLOW_CALLS, FAST_CALLS),
+    ("GRPCRequestsSlow critical", SLOW_CALLS, WAITING_LOCKS),
     (
         "MemberCommunicationSlow warning",
         "etcd_network_peer_round_trip_time_seconds<0.2",
@@ -75,6 +83,12 @@ const ETCD: &[Case] = &[
         "etcd_mvcc_db_total_size_in_bytes 0+1.5; etcd_server_quota_backend_bytes 100",
         "etcd_mvcc_db_total_size_in_bytes 0+0.5; etcd_server_quota_backend_bytes 100",
     ),
+    // Quiet: a compaction, and a new member that receives its snapshot.
+    (
+        "ExcessiveDatabaseGrowth warning",
+        "etcd_mvcc_db_total_size_in_bytes 5x20|60x40; etcd_server_quota_backend_bytes 100",
+        "etcd_mvcc_db_total_size_in_bytes 65x20|60x40 0x20|60x40; etcd_server_quota_backend_bytes 100 100",
+    ),
     (
         "AuditRecordsLost warning",
         "quorate_audit_records_failed_total 0+1",
@@ -99,6 +113,12 @@ const ZOOKEEPER: &[Case] = &[
         "synced_followers 2; quorum_size 3",
     ),
     ("ManyElections warning", "election_time_count 0+1", "election_time_count 0+0.1"),
+    // Quiet: a rolling restart.
+    (
+        "ManyElections warning",
+        "election_time_count 5x50|9x10",
+        "election_time_count 5x50|1x1|3x9 5x50|6x1|1x1|2x8 5x50|8x3|1x7",
+    ),
     (
         "SlowDisk warning",
         "fsynctime_sum 0+200; fsynctime_count 0+1",
@@ -129,44 +149,29 @@ const ZOOKEEPER: &[Case] = &[
 ];
 
 const BOTH: &[Case] = &[
-    ("DiskLow warning", "quorate_storage_space_level 1", "quorate_storage_space_level 0 2"),
-    ("DiskFull critical", "quorate_storage_space_level 2", "quorate_storage_space_level 1"),
+    // Quiet: a notice.
     (
-        "StorageRepaired warning",
-        "quorate_storage_recent_repairs 1",
-        "quorate_storage_recent_repairs 0",
-    ),
-    ("StorageRepairStuck critical", "quorate_storage_repairing 1", "quorate_storage_repairing 0"),
-    ("ScrubFailing warning", "quorate_scrub_failing 1", "quorate_scrub_failing 0"),
-    // Quiet: one member of an idle cluster is partitioned, and another has no backup.
-    (
-        "BackupBehind warning",
-        "quorate_backup_lag_seconds 90 90 0; quorate_backup_newest_write_age_seconds 95 95 0",
-        "quorate_backup_lag_seconds 90 0 0; quorate_backup_newest_write_age_seconds 95 95 0",
-    ),
-    // The archive was never reachable. Quiet: the cluster is idle.
-    (
-        "BackupBehind warning",
-        "quorate_backup_lag_seconds 90; quorate_backup_newest_write_age_seconds 0",
-        "quorate_backup_lag_seconds 0; quorate_backup_newest_write_age_seconds 900",
-    ),
-    ("BackupFailing warning", "quorate_backup_failing 0 1", "quorate_backup_failing 0 0"),
-    (
-        "CertificateExpiring warning",
-        "quorate_peer_certificate_expiry_timestamp_seconds 86400",
-        "quorate_peer_certificate_expiry_timestamp_seconds 2000000",
+        "Problem warning",
+        r#"quorate_problem,kind="slow_disk" 0 2"#,
+        r#"quorate_problem,kind="huge_prefix" 1 1"#,
     ),
     (
-        "CertificateExpiring warning",
-        "quorate_client_certificate_expiry_timestamp_seconds 86400",
-        "quorate_client_certificate_expiry_timestamp_seconds 2000000",
+        "Problem warning",
+        r#"quorate_problem,kind="storage_repaired" 1"#,
+        r#"quorate_problem,kind="storage_repaired" 0"#,
+    ),
+    (
+        "Problem critical",
+        r#"quorate_problem,kind="quota_full" 2 3"#,
+        r#"quorate_problem,kind="quota_full" 2 2"#,
     ),
 ];
 
 #[test]
 fn every_rule_fires_on_its_fault_and_not_beside_it() {
     let Some(promtool) = peer("prometheus-2.42.0/usr/bin/promtool") else { return };
-    let pattern = Regex::new(r"(?s)- alert: (\w+).*?severity: (\w+)").unwrap();
+    let pattern = Regex::new(r"(?s)- alert: (\w+).*?severity: ([^\n]*)").unwrap();
+    let severity = Regex::new("warning|critical").unwrap();
     for (job, prefix, cases) in [("etcd", "etcd", ETCD), ("zookeeper", "ZooKeeper", ZOOKEEPER)] {
         let rules = format!(
             "{}/../../packaging/helm/quorate/files/{job}-alerts.yml",
@@ -175,7 +180,10 @@ fn every_rule_fires_on_its_fault_and_not_beside_it() {
         let text = fs::read_to_string(&rules).unwrap();
         let shipped: BTreeSet<String> = pattern
             .captures_iter(&text)
-            .map(|found| format!("{} {}", &found[1], &found[2]))
+            .flat_map(|found| {
+                let severities = severity.find_iter(&found[2]);
+                severities.map(|it| format!("{} {}", &found[1], it.as_str())).collect::<Vec<_>>()
+            })
             .collect();
         let cases = [cases, BOTH].concat();
         assert_eq!(
@@ -253,8 +261,15 @@ fn input_series(stateful_set: &str, namespace: &str, series: &str) -> Vec<Value>
         values.split(' ').enumerate().map(move |(ordinal, value)| {
             // Where `instance` is relabeled to the pod's name, it repeats in other namespaces.
             let pod = format!("{stateful_set}-{ordinal}");
-            let series = format!(r#"{metric}{{{release},instance="{pod}",pod="{pod}",node="{ordinal}",{labels}}}"#);
-            json!({"series": series, "values": format!("{value}{}x60", if value.contains('+') { "" } else { "+0" })})
+            let series = format!(
+                r#"{metric}{{{release},instance="{pod}",pod="{pod}",node="{ordinal}",{labels}}}"#
+            );
+            let values = match value {
+                _ if value.contains('|') => value.replace('x', "+0x").replace('|', " "),
+                _ if value.contains('+') => format!("{value}x60"),
+                _ => format!("{value}+0x60"),
+            };
+            json!({"series": series, "values": values})
         })
     });
     inputs.collect()

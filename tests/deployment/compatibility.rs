@@ -162,7 +162,7 @@ fn zookeeper_metrics_and_commands_match_reference() {
     let exported: BTreeSet<&str> =
         text.lines().filter_map(|line| line.strip_prefix("zk_")?.split('\t').next()).collect();
     let leader_rows = documented.iter().filter(|row| {
-        !["observer only", "with TLS", "with quotas", "by top-level node"]
+        !["observer only", "with TLS", "with quotas", "by top-level node", "only in /metrics"]
             .iter()
             .any(|condition| row[2].starts_with(condition))
     });
@@ -256,6 +256,8 @@ fn every_alert_links_to_an_existing_procedure() {
             let alert = rule.lines().next().expect("alert name");
             let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
             let url = url.unwrap_or_else(|| panic!("{alert} has no runbook_url"));
+            // The crate `health` checks that every kind has its section.
+            let url = &url.replace("{{ $labels.kind }}", "alert-on-problems");
             let (path, anchor) = url.split_once('#').expect("runbook_url has an anchor");
             let page = read(path).to_lowercase();
             let mut headings =

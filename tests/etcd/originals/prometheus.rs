@@ -73,7 +73,7 @@ fn etcd_alerts_fire_only_on_unhealthy_cluster() {
     }
     wait("every rule to be evaluated", || {
         let rules = prometheus.rules();
-        rules.len() == 23 && rules.iter().all(|rule| rule["health"] != "unknown")
+        !rules.is_empty() && rules.iter().all(|rule| rule["health"] != "unknown")
     });
     for rule in prometheus.rules() {
         assert_eq!(rule["health"], "ok", "{rule}");

@@ -1,5 +1,5 @@
 # Prometheus alert rules for Quorate, Go etcd and mixed clusters. If you already have etcd's rules, keep them.
-# Names and expressions come from the etcd 3.5 mixin (contrib/mixin), with its defaults: label `instance`, 30 s scrape interval.
+# Names and most expressions come from the etcd 3.5 mixin (contrib/mixin), with its defaults: label `instance`, 30 s scrape interval.
 # Each runbook_url is relative to the repository or release archive. Prefix it with the URL of your copy.
 # Rules about a whole cluster aggregate over the labels that identify a member, including those of Kubernetes. If your targets
 # have another such label, add it to each `without (instance, ...)`.
@@ -43,8 +43,12 @@ groups:
           runbook_url: docs/etcd/troubleshooting.md#no-leader
 
       - alert: etcdHighNumberOfLeaderChanges
+        # Each member that has restarted explains one election.
         expr: |
-          increase((max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (etcd_server_leader_changes_seen_total{job=~".*etcd.*"}) or 0*absent(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}))[15m:1m]) >= 4
+          max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (increase(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}[15m]))
+          -
+          sum without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (resets(etcd_server_leader_changes_seen_total{job=~".*etcd.*"}[15m]) > bool 0)
+          >= 4
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -79,8 +83,9 @@ groups:
           runbook_url: docs/etcd/troubleshooting.md#requests-fail
 
       - alert: etcdGRPCRequestsSlow
+        # The excluded methods wait for another client, hash a password, or process the whole database.
         expr: |
-          histogram_quantile(0.99, sum(rate(grpc_server_handling_seconds_bucket{job=~".*etcd.*", grpc_type="unary"}[5m])) without(grpc_type))
+          histogram_quantile(0.99, sum(rate(grpc_server_handling_seconds_bucket{job=~".*etcd.*", grpc_type="unary", grpc_method!~"Lock|Campaign|Authenticate|Compact|Defragment|Hash|HashKV"}[5m])) without(grpc_type))
           > 0.15
         for: 10m
         labels: { severity: critical }
@@ -152,90 +157,31 @@ groups:
           runbook_url: docs/etcd/troubleshooting.md#database-space-exceeded
 
       - alert: etcdExcessiveDatabaseGrowth
-        expr: increase(((etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / etcd_server_quota_backend_bytes{job=~".*etcd.*"})*100)[240m:1m]) > 50
+        # The size falls at each compaction, and starts at zero on a new member.
+        expr: |
+          delta(max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (
+            100 * etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / etcd_server_quota_backend_bytes{job=~".*etcd.*"}
+          )[240m:1m]) > 50
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: The etcd database is growing rapidly.
-          description: 'Cluster "{{ $labels.job }}": usage grew by {{ $value }}% of the quota in four hours on {{ $labels.instance }}.'
+          description: 'Cluster "{{ $labels.job }}": usage grew by {{ $value }}% of the quota in four hours.'
           runbook_url: docs/etcd/troubleshooting.md#rapid-database-growth
 
       # Only Quorate exports the metrics of the remaining rules.
-      - alert: etcdDiskLow
-        expr: quorate_storage_space_level{job=~".*etcd.*"} == 1
-        labels: { severity: warning }
-        annotations:
-          summary: An etcd member is running out of disk space.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} is running out of disk space. Compact the history, delete other files, or enlarge the disk.'
-          runbook_url: docs/etcd/troubleshooting.md#database-space-exceeded
-
-      - alert: etcdDiskFull
-        expr: quorate_storage_space_level{job=~".*etcd.*"} > 1
-        labels: { severity: critical }
-        annotations:
-          summary: An etcd member has a full disk.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has a full disk. Compact the history, delete other files, or enlarge the disk.'
-          runbook_url: docs/etcd/troubleshooting.md#database-space-exceeded
-
-      - alert: etcdStorageRepaired
-        expr: quorate_storage_recent_repairs{job=~".*etcd.*"} > 0
-        labels: { severity: warning }
-        annotations:
-          summary: An etcd member found corrupt storage in the last 24 hours.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} found corrupt storage in the last 24 hours.'
-          runbook_url: docs/etcd/monitoring.md#storage-alerts
-
-      - alert: etcdStorageRepairStuck
-        expr: quorate_storage_repairing{job=~".*etcd.*"} > 0
-        for: 15m
-        labels: { severity: critical }
-        annotations:
-          summary: An etcd member has not finished a repair in 15 minutes.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has not finished a repair in 15 minutes.'
-          runbook_url: docs/etcd/monitoring.md#storage-alerts
-
-      - alert: etcdScrubFailing
-        expr: quorate_scrub_failing{job=~".*etcd.*"} > 0
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: An etcd member cannot complete its scrub.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
-          runbook_url: docs/etcd/monitoring.md#storage-alerts
-
-      - alert: etcdBackupBehind
-        # Some member lags by a minute, and so does every member that has found its writes in the archive.
+      - alert: etcdProblem
+        # The verdict of `quorate status`: 1 is a notice, 2 a warning, 3 critical. The other notices can be normal.
         expr: |
-          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*etcd.*"} > 0) > 60
-          unless
-          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*etcd.*"} and quorate_backup_newest_write_age_seconds{job=~".*etcd.*"} > 0) <= 60
+          max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (
+            quorate_problem{job=~".*etcd.*"} > 1 or quorate_problem{job=~".*etcd.*", kind="storage_repaired"} > 0
+          )
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: '{{ if gt $value 2.0 }}critical{{ else }}warning{{ end }}' }
         annotations:
-          summary: Recent writes are missing from the etcd backup.
-          description: 'Cluster "{{ $labels.job }}": the writes of the last {{ $value }} s cannot be restored.'
-          runbook_url: docs/problems.md#backup_behind
-
-      - alert: etcdBackupFailing
-        expr: quorate_backup_failing{job=~".*etcd.*"} > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: An etcd member cannot use the archive of its backup.
-          description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
-          runbook_url: docs/problems.md#backup_failing
-
-      - alert: etcdCertificateExpiring
-        expr: |
-          quorate_client_certificate_expiry_timestamp_seconds{job=~".*etcd.*"} - time() < 14 * 86400
-          or
-          quorate_peer_certificate_expiry_timestamp_seconds{job=~".*etcd.*"} - time() < 14 * 86400
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: An etcd member has a certificate that expires within 14 days.
-          description: 'Cluster "{{ $labels.job }}": a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
-          runbook_url: docs/problems.md#certificate_expiring
+          summary: The etcd cluster has a problem.
+          description: 'Cluster "{{ $labels.job }}": {{ $labels.kind }}. `quorate status` names the members and the cause.'
+          runbook_url: docs/problems.md#{{ $labels.kind }}
 
       - alert: etcdAuditRecordsLost
         expr: |

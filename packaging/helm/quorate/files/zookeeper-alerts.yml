@@ -41,11 +41,16 @@ groups:
           runbook_url: docs/zookeeper/troubleshooting.md#followers-are-missing
 
       - alert: ZooKeeperManyElections
-        expr: increase(election_time_count{job=~".*zookeeper.*"}[15m]) > 3
+        # Each member that has restarted explains one election.
+        expr: |
+          max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (increase(election_time_count{job=~".*zookeeper.*"}[15m]))
+          -
+          sum without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (resets(election_time_count{job=~".*zookeeper.*"}[15m]) > bool 0)
+          > 3
         labels: { severity: warning }
         annotations:
           summary: ZooKeeper elections are frequent.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} took part in {{ $value }} elections in 15 minutes.'
+          description: 'Ensemble "{{ $labels.job }}": {{ $value }} elections in 15 minutes.'
           runbook_url: docs/zookeeper/troubleshooting.md#frequent-elections
 
       - alert: ZooKeeperSlowDisk
@@ -93,81 +98,18 @@ groups:
           runbook_url: docs/zookeeper/troubleshooting.md#digest-mismatch
 
       # Only Quorate exports the metrics of the remaining rules.
-      - alert: ZooKeeperDiskLow
-        expr: quorate_storage_space_level{job=~".*zookeeper.*"} == 1
-        labels: { severity: warning }
-        annotations:
-          summary: A ZooKeeper server is running out of disk space.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} is running out of disk space. Purge old logs, delete other files, or enlarge the disk.'
-          runbook_url: docs/zookeeper/troubleshooting.md#the-disk-fills-up
-
-      - alert: ZooKeeperDiskFull
-        expr: quorate_storage_space_level{job=~".*zookeeper.*"} > 1
-        labels: { severity: critical }
-        annotations:
-          summary: A ZooKeeper server has a full disk.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} has a full disk. Purge old logs, delete other files, or enlarge the disk.'
-          runbook_url: docs/zookeeper/troubleshooting.md#the-disk-fills-up
-
-      - alert: ZooKeeperStorageRepaired
-        expr: quorate_storage_recent_repairs{job=~".*zookeeper.*"} > 0
-        labels: { severity: warning }
-        annotations:
-          summary: A ZooKeeper server found corrupt storage in the last 24 hours.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} found corrupt storage in the last 24 hours.'
-          runbook_url: docs/zookeeper/monitoring.md#storage-alerts
-
-      - alert: ZooKeeperStorageRepairStuck
-        expr: quorate_storage_repairing{job=~".*zookeeper.*"} > 0
-        for: 15m
-        labels: { severity: critical }
-        annotations:
-          summary: A ZooKeeper server has not finished a repair in 15 minutes.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} has not finished a repair in 15 minutes.'
-          runbook_url: docs/zookeeper/monitoring.md#storage-alerts
-
-      - alert: ZooKeeperScrubFailing
-        expr: quorate_scrub_failing{job=~".*zookeeper.*"} > 0
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: A ZooKeeper server cannot complete its scrub.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot complete its scrub.'
-          runbook_url: docs/zookeeper/monitoring.md#storage-alerts
-
-      - alert: ZooKeeperBackupBehind
-        # Some member lags by a minute, and so does every member that has found its writes in the archive.
+      - alert: ZooKeeperProblem
+        # The verdict of `quorate zk status`: 1 is a notice, 2 a warning, 3 critical. The other notices can be normal.
         expr: |
-          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} > 0) > 60
-          unless
-          min without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (quorate_backup_lag_seconds{job=~".*zookeeper.*"} and quorate_backup_newest_write_age_seconds{job=~".*zookeeper.*"} > 0) <= 60
+          max without (instance, pod, node, kubernetes_pod_name, statefulset_kubernetes_io_pod_name, apps_kubernetes_io_pod_index, controller_revision_hash) (
+            quorate_problem{job=~".*zookeeper.*"} > 1 or quorate_problem{job=~".*zookeeper.*", kind="storage_repaired"} > 0
+          )
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: '{{ if gt $value 2.0 }}critical{{ else }}warning{{ end }}' }
         annotations:
-          summary: Recent writes are missing from the ZooKeeper backup.
-          description: 'Ensemble "{{ $labels.job }}": the writes of the last {{ $value }} s cannot be restored.'
-          runbook_url: docs/problems.md#backup_behind
-
-      - alert: ZooKeeperBackupFailing
-        expr: quorate_backup_failing{job=~".*zookeeper.*"} > 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: A ZooKeeper server cannot use the archive of its backup.
-          description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} cannot use the archive of its backup.'
-          runbook_url: docs/problems.md#backup_failing
-
-      - alert: ZooKeeperCertificateExpiring
-        expr: |
-          quorate_client_certificate_expiry_timestamp_seconds{job=~".*zookeeper.*"} - time() < 14 * 86400
-          or
-          quorate_peer_certificate_expiry_timestamp_seconds{job=~".*zookeeper.*"} - time() < 14 * 86400
-        for: 15m
-        labels: { severity: warning }
-        annotations:
-          summary: A ZooKeeper server has a certificate that expires within 14 days.
-          description: 'Ensemble "{{ $labels.job }}": a certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
-          runbook_url: docs/problems.md#certificate_expiring
+          summary: The ZooKeeper ensemble has a problem.
+          description: 'Ensemble "{{ $labels.job }}": {{ $labels.kind }}. `quorate zk status` names the members and the cause.'
+          runbook_url: docs/problems.md#{{ $labels.kind }}
 
       - alert: ZooKeeperAuditRecordsLost
         expr: |

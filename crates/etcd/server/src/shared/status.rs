@@ -131,7 +131,8 @@ impl SharedStatus {
         &self.integrity
     }
 
-    /// Updates the status. Returns true if the leader changed.
+    /// Updates the status. Returns true if there is a new leader. As in etcd, the loss of the
+    /// previous one is no further change.
     pub(crate) fn update(&self, status: Status, revision: i64) -> bool {
         let mut inner = self.inner();
         let changed = inner.status.leader != status.leader;
@@ -153,7 +154,7 @@ impl SharedStatus {
             *current = updated;
             modified
         });
-        changed
+        changed && status.leader.is_some()
     }
 
     pub(crate) fn set_startup(&self, state: StartupState) {
