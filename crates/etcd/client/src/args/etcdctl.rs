@@ -74,8 +74,8 @@ pub(crate) struct MirrorArgs {
     /// Remove the prefix in the destination
     #[arg(long)]
     pub(crate) no_dest_prefix: bool,
-    /// File that records which keys the mirror wrote, and may therefore delete [default: a file for
-    /// these endpoints and prefixes in $XDG_STATE_HOME/quorate or ~/.local/state/quorate]
+    /// File that records which keys the mirror wrote, and may therefore delete [default: a file
+    /// for these endpoints and prefixes in $XDG_STATE_HOME/quorate or ~/.local/state/quorate]
     #[arg(long, value_name = "FILE")]
     pub(crate) state_file: Option<PathBuf>,
     /// Continue an earlier copy with the changes from this revision on. Keys that have the source's

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The guard's standard input is a socket to `etcdctl`, and its end stops the command. The command
-//! stays in the process group of `etcdctl`. The guard leaves it, so that Ctrl-Z does not suspend it.
+//! stays in the process group of `etcdctl`. The guard leaves it, to be out of reach of Ctrl-Z.
 
 use super::descendants::Descendants;
 use super::tenure::{Loss, TERMINATION_TIMEOUT, Tenure};
@@ -202,10 +202,11 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
         }
 
         let deadline = if phase == Phase::Stopping { kill_at } else { stop_at.min(kill_at) };
+        let delay = deadline.saturating_sub(clock()).min(CLOCK_INTERVAL);
         let message = tokio::select! {
             message = socket.receive(), if is_connected => message,
             _ = child_exits.recv() => continue,
-            () = tokio::time::sleep(deadline.saturating_sub(clock()).min(CLOCK_INTERVAL)) => continue,
+            () = tokio::time::sleep(delay) => continue,
         };
         match (message, phase) {
             (None, _) => (is_connected, stop_at) = (false, Duration::ZERO),
@@ -236,7 +237,7 @@ enum Phase {
     Running,
     /// The command has received a signal for `etcdctl`, and may take any time to handle it.
     Signaled(Signal),
-    /// The command has exited after a signal. Its descendants must exit before the lock is released.
+    /// The command has exited after a signal. The lock is held until its descendants have.
     Interrupted,
     /// The lock is lost.
     Stopping,

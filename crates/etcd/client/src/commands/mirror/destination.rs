@@ -1,6 +1,6 @@
 //! Writes to the destination, and deletes only the keys that the mirror wrote last.
 //!
-//! Each transaction compares the revisions of its keys. So a deletion cannot remove another client's
+//! Each transaction compares the revisions of its keys. So a deletion cannot remove a foreign
 //! write, and a transaction with an unknown outcome can be repeated: a delayed first attempt fails
 //! instead of overwriting a newer value. Comparisons need the read permission. Without it, the
 //! mirror relies on its state, and an unknown outcome stops it.
