@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Try it", &["dev", "lab"]),
     ("Run a server", &["etcd", "zookeeper", "pod", "check"]),
     ("Read and write data", &["get", "put", "del", "txn", "watch", "lease", "zk"]),
-    ("Diagnose", &["status", "top", "why", "endpoint"]),
+    ("Diagnose", &["status", "top", "connections", "why", "changes", "diff", "endpoint"]),
     (
         "Administer etcd",
         &[

@@ -15,6 +15,7 @@
 
 mod access;
 mod caller;
+mod connections;
 mod context;
 mod granted_locks;
 mod limits;

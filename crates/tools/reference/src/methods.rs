@@ -73,7 +73,7 @@ const METHODS: [(&str, &str); 51] = [
 ];
 
 /// Paths, support level and notes.
-const PATHS: [[&str; 3]; 10] = [
+const PATHS: [[&str; 3]; 11] = [
     [
         "`/health`, `/livez`, `/readyz` and their individual checks, `/version`",
         "supported",
@@ -105,6 +105,11 @@ const PATHS: [[&str; 3]; 10] = [
         "`/quorate/top`",
         "Quorate only",
         "the largest prefixes and busiest clients, used by `quorate top`",
+    ],
+    [
+        "`/quorate/connections`",
+        "Quorate only",
+        "lists and closes client connections, used by `quorate connections`",
     ],
     [
         "`/v3/…`, the JSON gateway",

@@ -33,6 +33,8 @@ pub struct AuditEvent {
     pub mode: Option<CreateMode>,
     /// The requested ACL of a `setAcl`.
     pub acl: Option<Vec<Acl>>,
+    /// The connection or session that an administrator has acted on.
+    pub target: Option<String>,
     /// The outcome.
     pub result: AuditResult,
 }
@@ -67,7 +69,21 @@ impl AuditEvent {
             path: None,
             mode: None,
             acl: None,
+            target: None,
             result,
+        }
+    }
+
+    /// An event for an operation that a client has begun.
+    pub(crate) fn of_client(
+        settings: &Settings,
+        connection: &Connection,
+        operation: &'static str,
+    ) -> AuditEvent {
+        AuditEvent {
+            session: Some(connection.session),
+            client: Some(audited_client(settings, connection)),
+            ..AuditEvent::new(operation, AuditResult::Invoked)
         }
     }
 }
@@ -112,6 +128,15 @@ impl AuditTrail {
         if let Some(write) = describe_write(settings, connection, write) {
             self.pending.insert(token, write);
         }
+    }
+
+    /// Reports `event` with the outcome of the write `token`.
+    pub(crate) fn await_outcome(&mut self, token: RequestToken, event: AuditEvent) {
+        self.pending.insert(token, PendingWrite { event, parts: None });
+    }
+
+    pub(crate) fn record(&mut self, event: AuditEvent) {
+        self.events.push(event);
     }
 
     /// Reports a write that this server rejects without the leader.
@@ -196,10 +221,7 @@ fn describe_write(
     connection: &Connection,
     write: &WriteOp,
 ) -> Option<PendingWrite> {
-    let client = Arc::new(AuditedClient {
-        users: user_names(settings, connection.ids_without_aliases().collect()),
-        ip: host(connection.address),
-    });
+    let client = audited_client(settings, connection);
     let event = |write: &WriteOp| {
         Some(AuditEvent {
             session: Some(connection.session),
@@ -213,6 +235,13 @@ fn describe_write(
         None
     };
     Some(PendingWrite { event: event(write)?, parts })
+}
+
+fn audited_client(settings: &Settings, connection: &Connection) -> Arc<AuditedClient> {
+    Arc::new(AuditedClient {
+        users: user_names(settings, connection.ids_without_aliases().collect()),
+        ip: host(connection.address),
+    })
 }
 
 /// The user names of these identities, without addresses.

@@ -42,6 +42,11 @@ impl ConnectionId {
     pub fn slot(self) -> usize {
         self.slot as usize
     }
+
+    /// Returns the number of earlier connections in this slot.
+    pub fn generation(self) -> u32 {
+        self.generation
+    }
 }
 
 /// The stage of a connection's lifecycle.

@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 use consensus::{Consensus, Entry, Input, Instant, Position, Role, SessionMessage};
 use replica::{Event, ProtocolEffects, ProtocolReport, ProtocolRunner, Rejection, RequestToken};
 use zab::{Message, Packet};
-use znodes::{ErrorCode, MultiOpResult, OpResponse, Response};
+use znodes::{ErrorCode, MultiOpResult, OpResponse, Response, Stat};
 use zookeeper_wire::client::encode_reply;
 use zookeeper_wire::opcode;
 
@@ -446,6 +446,12 @@ impl Connections {
                 ConnectionEventKind::WriteNotLogged { limit: self.settings.tree.txn_bytes_max },
             );
         }
+        // An administrator ends another session with setData.
+        let empty_stat = Ok(OpResponse::Stat(Stat::default()));
+        let response = match response {
+            Ok(OpResponse::SessionClosed) if op == opcode::SET_DATA => &empty_stat,
+            response => response,
+        };
         self.responder().reply(to, zxid, now, |out| encode_reply(xid, zxid, op, response, out));
         if op == opcode::CLOSE_SESSION {
             self.close(id);

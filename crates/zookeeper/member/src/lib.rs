@@ -40,6 +40,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+mod administer;
 mod ascii_credentials;
 mod audit;
 mod authenticate;
@@ -94,6 +95,7 @@ mod window;
 #[cfg(test)]
 mod tests;
 
+pub use administer::{Eviction, EvictionTarget, OpenConnection, OpenConnections};
 pub use audit::{AuditEvent, AuditResult, AuditedClient};
 pub use connection::ConnectionId;
 pub use connections::{ConnectionSummary, Connections, Settings};
@@ -114,7 +116,7 @@ pub use stats::ConnectionStats;
 pub use summary::{AvgMinMax, Distribution, PacketSizes};
 pub use trace::{RequestTrace, operation_name};
 pub use view::{ServerView, is_read_only, reported_position};
-pub use virtual_nodes::{VirtualNodes, VirtualRequest};
+pub use virtual_nodes::{VirtualNodes, VirtualRequest, VirtualWrite};
 
 /// The result of a client's request.
 pub type Outcome = replica::RequestResult<znodes::Response>;

@@ -3,7 +3,7 @@
 use crate::namespaces::{STAT_BYTES, data_bytes};
 use crate::reply::{ReplyTarget, Responder};
 use crate::watching::{WATCH_COST_BYTES, WatchTable};
-use crate::{ConnectionEventKind, ServerView, VirtualNodes, VirtualRequest};
+use crate::{ConnectionEventKind, OpenConnections, ServerView, VirtualNodes, VirtualRequest};
 use alloc::vec::Vec;
 use bytes::BytesMut;
 use znodes::{Access, ErrorCode, OpResponse, QueryOp, ReadableNode, Response, Stat};
@@ -159,6 +159,10 @@ impl Reader<'_> {
                     path,
                     client,
                     ids,
+                    connections: OpenConnections {
+                        table: self.out.table,
+                        watches: &self.watches.live,
+                    },
                     is_read_only: view.read_only,
                 };
                 let data = self

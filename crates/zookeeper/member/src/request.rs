@@ -10,12 +10,14 @@ use crate::read::{Reader, SimpleRead, header};
 use crate::reply::{EncodedReply, ReplyTarget, Responder};
 use crate::view::ACL_ENTRY_COST_BYTES;
 use crate::{
-    ConnectionEventKind, ConnectionId, Connections, DecodedWrites, ServerView, Traffic, TrafficKind,
+    ConnectionEventKind, ConnectionId, Connections, DecodedWrites, OpenConnections, ServerView,
+    Traffic, TrafficKind, VirtualRequest, VirtualWrite,
 };
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 use consensus::Instant;
+use replica::RequestToken;
 use znodes::{ClientWriteRequest, ErrorCode, Id, OpResponse, Query, QueryOp, Stat, WriteOp};
 use zookeeper_wire::client::{
     RequestBody, RequestWithHeader, encode_header, encode_reply, xid as reserved,
@@ -333,21 +335,6 @@ impl Connections {
         let Some(connection) = self.table.get(id) else { return FrameOutcome::Consumed };
         let session = connection.session;
 
-        if let WriteOp::SetData { path, data, .. } = &write
-            && let Some(result) = self
-                .virtual_nodes
-                .as_ref()
-                .and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
-        {
-            let response = result.map(|()| OpResponse::Stat(Stat::default()));
-            self.reply_in_order(
-                view,
-                id,
-                EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)),
-            );
-            return FrameOutcome::Consumed;
-        }
-
         // The replies to the reads that this write overtakes must fit in memory.
         let capacity = self
             .submissions
@@ -355,6 +342,19 @@ impl Connections {
             .capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max());
         if connection.overtaken_bytes() > capacity {
             return FrameOutcome::Blocked;
+        }
+
+        if let Some(effect) = self.write_virtual_node(view, id, &write) {
+            let result = match effect {
+                VirtualWrite::Done(result) => Some(result),
+                VirtualWrite::Evict(eviction) => self.evict(view, to, eviction, frame_bytes),
+            };
+            if let Some(result) = result {
+                let response = result.map(|()| OpResponse::Stat(Stat::default()));
+                let encode = |out: &mut BytesMut| encode_reply(xid, view.zxid, op, &response, out);
+                self.reply_in_order(view, id, EncodedReply::new(false, encode));
+            }
+            return FrameOutcome::Consumed;
         }
 
         match self.sessions.route_write(session, &write, self.settings.tree.upgrade_local_sessions)
@@ -391,6 +391,27 @@ impl Connections {
             self.submit_write(to, write, ids, frame_bytes);
         }
         FrameOutcome::Consumed
+    }
+
+    /// Returns `None` unless the write is for a virtual node.
+    fn write_virtual_node(
+        &self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        write: &WriteOp,
+    ) -> Option<VirtualWrite> {
+        let WriteOp::SetData { path, data, .. } = write else { return None };
+        let connection = self.table.get(id)?;
+        let request = VirtualRequest {
+            tree: view.tree,
+            now: view.now,
+            path,
+            client: connection.address,
+            ids: &connection.ids,
+            connections: OpenConnections { table: &self.table, watches: &self.watches.live },
+            is_read_only: view.read_only,
+        };
+        self.virtual_nodes.as_ref()?.write(&request, data.as_ref().unwrap_or(&Bytes::new()))
     }
 
     /// Submits a sync to the replica, and queues its reply behind the connection's pending
@@ -487,9 +508,22 @@ impl Connections {
         ids: Vec<Id>,
         frame_bytes: usize,
     ) {
+        if let Some(session) = self.table.get(to.id).map(|connection| connection.session) {
+            self.submit_write_as(session, to, write, ids, frame_bytes);
+        }
+    }
+
+    /// Like [`Self::submit_write`], in the name of any session.
+    pub(crate) fn submit_write_as(
+        &mut self,
+        session: i64,
+        to: ReplyTarget,
+        write: WriteOp,
+        ids: Vec<Id>,
+        frame_bytes: usize,
+    ) -> Option<RequestToken> {
         let ReplyTarget { id, xid, op, received_at } = to;
-        let Some(connection) = self.table.get_mut(id) else { return };
-        let session = connection.session;
+        let connection = self.table.get_mut(id)?;
         let mut request =
             ClientWriteRequest { session, cxid: self.submissions.cxid(session), ids, op: write };
         let token = self.submissions.token();
@@ -520,6 +554,7 @@ impl Connections {
             bytes + added_bytes.max(expansion_bytes),
             trace,
         );
+        Some(token)
     }
 
     fn audit_rejected(&mut self, id: ConnectionId, write: &WriteOp) {

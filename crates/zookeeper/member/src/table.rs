@@ -107,6 +107,17 @@ impl ConnectionTable {
         slots.filter_map(|(index, slot)| Some((index, slot.connection.as_ref()?)))
     }
 
+    /// Iterates over the connections from slot `first` on, with their ids.
+    pub(crate) fn entries_from(
+        &self,
+        first: usize,
+    ) -> impl Iterator<Item = (ConnectionId, &Connection)> {
+        self.all_from(first).map(|(slot, connection)| {
+            let generation = self.slots[slot].generation;
+            (ConnectionId { slot: slot as u32, generation }, connection)
+        })
+    }
+
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Connection> {
         self.slots.iter_mut().filter_map(|slot| slot.connection.as_mut())
     }

@@ -117,7 +117,8 @@ impl AuditLine {
     /// The tab-separated fields. Tabs and line breaks in values are escaped, so a client can forge
     /// neither a field nor a line.
     fn message(&self) -> String {
-        let AuditEvent { session, client, operation, path, mode, acl, result } = &self.event;
+        let AuditEvent { session, client, operation, path, mode, acl, target, result } =
+            &self.event;
         let session = session.map(|session| format!("0x{session:x}"));
         let acl = acl.as_deref().map(acl_text);
         let result = match result {
@@ -141,6 +142,7 @@ impl AuditLine {
             ("znode", path.as_deref()),
             ("znode_type", mode.map(mode_name)),
             ("acl", acl.as_deref()),
+            ("target", target.as_deref()),
             ("result", Some(result)),
         ];
         let fields = fields

@@ -52,6 +52,7 @@ use threads::SocketThreads;
 use tls::VerifiedPeerCertificate;
 use tokio::sync::{Notify, watch};
 use tracing::{debug, info, warn};
+use usage::connections::Certificate;
 use zookeeper_member::{
     ConnectionId, Connections, DecodedWrites, LoginSettings, ServerView, Settings,
 };
@@ -85,6 +86,10 @@ pub(crate) struct Clients {
     flushing_count: Cell<usize>,
     /// The unsent pages of four-letter-word responses.
     paged_responses: RefCell<HashMap<ConnectionId, Box<dyn PagedResponse>>>,
+    /// The certificates that clients have presented.
+    certificates: RefCell<HashMap<ConnectionId, Certificate>>,
+    /// A random number that tells this process's connection ids from those of others.
+    pub(crate) process: u64,
     kerberos_logins: kerberos_auth::KerberosLogins,
     /// The enabled four-letter words.
     allowed_words: HashSet<FourLetterWord>,
@@ -173,6 +178,8 @@ impl Clients {
             serving_changed: Notify::new(),
             withdrawal: watch::Sender::default(),
             paged_responses: RefCell::default(),
+            certificates: RefCell::default(),
+            process: random_u64(),
             kerberos_logins: kerberos_auth::KerberosLogins::default(),
             allowed_words: parse_whitelist(&config.four_letter_words, config.read_only_mode),
             word_handler,
@@ -211,6 +218,10 @@ impl Clients {
 
     pub(crate) fn connections(&self) -> Ref<'_, Connections> {
         self.connections.borrow()
+    }
+
+    pub(crate) fn certificate(&self, id: ConnectionId) -> Option<Certificate> {
+        self.certificates.borrow().get(&id).cloned()
     }
 
     /// Waits up to `timeout` for the socket threads to read their pending input.
@@ -454,7 +465,9 @@ impl Clients {
         if let Some(id) = id {
             self.sockets.borrow_mut().insert(id, writer.clone());
             if let Some(certificate) = certificate {
-                self.connections.borrow_mut().authenticate_x509(id, certificate.subject());
+                let subject = certificate.subject();
+                self.certificates.borrow_mut().insert(id, Certificate::new(&subject));
+                self.connections.borrow_mut().authenticate_x509(id, subject);
             }
         }
 
@@ -494,6 +507,7 @@ impl Clients {
         self.connections.borrow_mut().remove(id);
         self.sockets.borrow_mut().remove(id);
         self.paged_responses.borrow_mut().remove(&id);
+        self.certificates.borrow_mut().remove(&id);
         self.kerberos_logins.cancel(id);
         self.process_outputs();
     }

@@ -175,6 +175,13 @@ impl<W: Ord + Copy> Watches<W> {
         self.data.len() + self.children.len()
     }
 
+    /// Number of paths that a watcher watches, in both tables.
+    pub fn count_of(&self, watcher: W) -> usize {
+        let count =
+            |table: &WatchTable<W>| table.by_watcher().get(&watcher).map_or(0, BTreeSet::len);
+        count(&self.data) + count(&self.children)
+    }
+
     /// Whether there are no watches.
     pub fn is_empty(&self) -> bool {
         self.len() == 0

@@ -13,7 +13,7 @@ use std::time::Duration;
 use usage::{ClusterReport, KeySyntax, Query, TopArgs};
 
 /// Default timeout for each step of connecting to a member, and for a name in the verdict.
-const STEP_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A given endpoint that has responded.
 pub(super) type Seed<'a> = (&'a Endpoint, &'a Session, &'a StatusResponse);
@@ -101,7 +101,7 @@ pub(super) async fn name_dominants(ctx: &Context, seeds: &[Seed<'_>], cluster: &
 
 /// Lists the members without a quorum, the seeds first. Learners do not serve the list, so it may
 /// hold only the seeds.
-async fn members(seeds: &[Seed<'_>], timeout: Duration) -> Vec<pb::Member> {
+pub(super) async fn members(seeds: &[Seed<'_>], timeout: Duration) -> Vec<pb::Member> {
     for (_, session, _) in seeds {
         let request = MemberListRequest { linearizable: false };
         if let Ok(Ok(response)) =
@@ -117,7 +117,7 @@ async fn members(seeds: &[Seed<'_>], timeout: Duration) -> Vec<pb::Member> {
     seeds.iter().map(|seed| pb::Member { id: member_id(seed.2), ..pb::Member::default() }).collect()
 }
 
-async fn connect(
+pub(super) async fn connect(
     seeds: &[Seed<'_>],
     member: &pb::Member,
     timeout: Duration,

@@ -186,6 +186,7 @@ impl CallerContext {
             };
             return match lookup {
                 TokenLookup::User { name, revision } => {
+                    self.activity.set_user(&name);
                     Ok(Some(CallerIdentity { user: name, revision }))
                 }
                 unknown => Err(unknown),

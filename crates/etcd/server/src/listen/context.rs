@@ -1,5 +1,6 @@
 //! Shared state and helpers for client request handlers.
 
+use super::connections::{Activity, OpenConnections};
 use super::granted_locks::GrantedLocks;
 use super::limits::Budgets;
 use super::limits::retry::{Backoff, overloaded, wait_for_capacity};
@@ -61,6 +62,9 @@ pub(crate) struct ClientServiceContext {
     pub(super) metrics: Arc<Metrics>,
     /// The accounts of the client's connection: see [`Self::for_connection`].
     pub(super) budgets: Arc<Budgets>,
+    /// Likewise, the connection's entry in `connections`.
+    pub(super) activity: Activity,
+    pub(super) connections: Arc<OpenConnections>,
     pub(super) rejected_peers: RejectedPeers,
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) passwords: Arc<PasswordWorkers>,
@@ -99,6 +103,8 @@ impl ClientServiceContext {
             snapshotting: member.snapshots.clone(),
             metrics: member.metrics.clone(),
             budgets: Arc::new(Budgets::new(&config)),
+            activity: Activity::default(),
+            connections: Arc::new(OpenConnections::new()),
             rejected_peers: shared.rejected_peers.clone(),
             authenticator: member.authenticator.clone(),
             passwords: Arc::new(PasswordWorkers::new(config.bcrypt_cost)),
@@ -111,8 +117,12 @@ impl ClientServiceContext {
 
     /// A connection's copy. Every call clones its `Arc`, so threads do not contend for one
     /// reference count either.
-    pub(super) fn for_connection(&self, budgets: Arc<Budgets>) -> ClientServiceContext {
-        ClientServiceContext { budgets, ..self.clone() }
+    pub(super) fn for_connection(
+        &self,
+        budgets: Arc<Budgets>,
+        activity: Activity,
+    ) -> ClientServiceContext {
+        ClientServiceContext { budgets, activity, ..self.clone() }
     }
 
     /// Checks that `bytes` more fit in the storage quota. If not, raises the NOSPACE alarm (etcd:

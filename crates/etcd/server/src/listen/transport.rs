@@ -9,6 +9,7 @@
 mod access;
 mod chunk_aligned_writer;
 pub(super) mod connection;
+mod connections;
 mod deadline;
 mod gateway;
 mod grpc;

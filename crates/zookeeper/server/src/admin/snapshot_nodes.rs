@@ -4,6 +4,7 @@
 //! restrictions](crate::config::SuperuserOnly).
 
 use super::backup::{self, BackupCommand, MissingPermissions};
+use super::connections;
 use crate::admin_log::Actor;
 use crate::clients::{Clients, random_secret};
 use bytes::Bytes;
@@ -18,8 +19,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::spawn_local;
+use usage::connections::VIRTUAL_NODE as CONNECTIONS;
 use znodes::{ErrorCode, Id};
-use zookeeper_member::{VirtualNodes, VirtualRequest};
+use zookeeper_member::{VirtualNodes, VirtualRequest, VirtualWrite};
 use zookeeper_wire::snapshot_nodes::{ERROR, RESTORE, SAVE};
 
 /// A piece is encoded between other requests, and must stay below `jute.maxbuffer`.
@@ -183,6 +185,9 @@ impl SnapshotNodes {
 impl VirtualNodes for SnapshotNodes {
     fn read(&self, request: &VirtualRequest<'_>) -> Result<Bytes, ErrorCode> {
         let clients = self.clients.upgrade().ok_or(ErrorCode::NoNode)?;
+        if let Some(query) = request.path.strip_prefix(CONNECTIONS) {
+            return connections::read(&clients, request, query);
+        }
         match (request.path, request.path.rsplit_once('/')) {
             (SAVE, _) if self.downloads.borrow().len() >= DOWNLOADS_MAX => {
                 Err(ErrorCode::ThrottledOp)
@@ -209,16 +214,19 @@ impl VirtualNodes for SnapshotNodes {
         }
     }
 
-    fn write(&self, path: &str, data: &Bytes) -> Option<Result<(), ErrorCode>> {
-        let token = path.strip_prefix(RESTORE)?.strip_prefix('/')?;
+    fn write(&self, request: &VirtualRequest<'_>, data: &Bytes) -> Option<VirtualWrite> {
+        if let Some(query) = request.path.strip_prefix(CONNECTIONS) {
+            return Some(connections::write(&*self.clients.upgrade()?, request, query));
+        }
+        let token = request.path.strip_prefix(RESTORE)?.strip_prefix('/')?;
         let mut upload = self.upload.borrow_mut();
-        Some(
+        Some(VirtualWrite::Done(
             upload
                 .as_mut()
                 .filter(|upload| upload.token == token)
                 .ok_or(ErrorCode::NoNode)
                 .and_then(|upload| upload.add(data)),
-        )
+        ))
     }
 }
 

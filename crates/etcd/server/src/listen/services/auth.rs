@@ -186,6 +186,7 @@ impl Auth for AuthService {
                     .authenticator
                     .issue_token(&token, &name, revision, after)
                     .map_err(Status::unknown)?;
+                ctx.activity.set_user(&user);
                 return Ok(Response::new(pb::AuthenticateResponse { header, token }));
             }
         }

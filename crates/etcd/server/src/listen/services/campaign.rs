@@ -221,7 +221,10 @@ pub(super) async fn lease(
         .await
         .map_err(step_error)?
     {
-        KeyspaceResponse::LeaseGrant { id, .. } => Ok(id),
+        KeyspaceResponse::LeaseGrant { id, ttl, .. } => {
+            ctx.activity.set_lease(id, ttl);
+            Ok(id)
+        }
         other => Err(unexpected_response(&other)),
     }
 }

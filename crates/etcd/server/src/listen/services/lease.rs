@@ -55,6 +55,7 @@ impl LeaseService {
             Box::pin(wait_for_capacity(|| ctx.require(PermissionQuery::RenewLease(id)))).await?;
         }
         let ttl = ctx.lessor.keep_alive(id).await.map_err(lease_error_status)?;
+        ctx.activity.set_lease(id, ttl);
         Ok(pb::LeaseKeepAliveResponse { header, id, ttl })
     }
 }
@@ -73,6 +74,7 @@ impl Lease for LeaseService {
             if id == 0 { self.ids.lock().expect("lock is not poisoned").next_lease() } else { id };
         match ctx.submit(Command::LeaseGrant(LeaseGrantRequest { id, ttl })).await? {
             KeyspaceResponse::LeaseGrant { revision, id, ttl } => {
+                ctx.activity.set_lease(id, ttl);
                 let header = Some(ctx.header().at(revision));
                 Ok(Response::new(pb::LeaseGrantResponse { header, id, ttl, error: String::new() }))
             }
@@ -90,6 +92,7 @@ impl Lease for LeaseService {
         let id = request.get_ref().id;
         match ctx.submit(Command::LeaseRevoke { id }).await? {
             KeyspaceResponse::LeaseRevoke { revision } => {
+                ctx.activity.set_lease(id, 0);
                 Ok(Response::new(pb::LeaseRevokeResponse {
                     header: Some(ctx.header().at(revision)),
                 }))

@@ -125,7 +125,7 @@ impl WatchService {
             waiting: VecDeque::new(),
             backoff: None,
             responses,
-            watchers: StreamWatchers::new(reservation),
+            watchers: StreamWatchers::new(reservation, ctx.activity.clone()),
             access_changes: access.changes(),
             access,
             unsent: Vec::new().into_iter(),

@@ -6,6 +6,7 @@ use super::metered_reader::{BufferedBytes, MeteredReader};
 use super::router::PerConnectionRouter;
 use super::{ClientPortApis, boxed};
 use crate::config::Config;
+use crate::listen::connections::Registration;
 use crate::listen::limits::frozen::{FROZEN_TIME, harms_others};
 use crate::listen::limits::{Budgets, SMALL_MESSAGE_BYTES};
 use crate::listen::services::Services;
@@ -79,6 +80,11 @@ pub(crate) async fn serve(
         server;
     let descriptor = caller.0.as_raw_fd();
     let address = caller.1;
+    let registration = services
+        .get()
+        .filter(|_| apis != ClientPortApis::MetricsOnly)
+        .map(|services| services.ctx.connections.register(address));
+    let activity = registration.as_ref().map(Registration::activity).unwrap_or_default();
 
     let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { Duration::MAX };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of
@@ -92,12 +98,20 @@ pub(crate) async fn serve(
     let accepted = tokio::select! {
         accepted = handshake => accepted,
         () = closed(&mut closing) => None,
+        () = activity.close_requested() => None,
     };
     let Some((stream, user, first)) = accepted else { return };
+    if let Some(user) = &user {
+        let subject = format!("CN={}", String::from_utf8_lossy(&user.0));
+        activity.set_certificate(usage::connections::Certificate::new(&subject));
+    }
 
     // The certificate name identifies a user only if client certificates are required (etcd:
     // AuthInfoFromTLS).
     let user = if config.client_tls.require_client_certificate { user } else { None };
+    if let Some(user) = &user {
+        activity.set_user(&user.0);
+    }
     let guards = Guards {
         apis,
         is_secure: stream.is_secure(),
@@ -105,8 +119,9 @@ pub(crate) async fn serve(
         is_over_limit: slot.is_over_limit(),
     };
     let client = Client { address, certificate_user: user };
+    let budgets = budgets.for_new_connection();
     let router =
-        Arc::new(PerConnectionRouter::new(services, guards, client, budgets.for_new_connection()));
+        Arc::new(PerConnectionRouter::new(services, guards, client, budgets, activity.clone()));
 
     let serving = async {
         if first == PREFACE {
@@ -120,12 +135,13 @@ pub(crate) async fn serve(
         result = serving => if let Err(error) = result {
             debug!(%error, "client connection closed with an error");
         },
+        () = activity.close_requested() => {}
         () = harms_others(&router.budgets.responses, FROZEN_TIME, || idle_time(descriptor)) => {
             warn!(remote = %address, "disconnecting a client that is not reading: other clients wait for the memory of \
                  its responses");
         }
     }
-    drop((connected, slot));
+    drop((registration, connected, slot));
 }
 
 /// Reads until the HTTP/2 preface is complete or the input diverges from it.

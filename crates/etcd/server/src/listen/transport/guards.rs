@@ -47,6 +47,7 @@ pub(super) enum Route {
     Http,
     Metrics,
     Top,
+    Connections,
     /// Rejected with an error that an allowed web page may read.
     GatewayError(Status),
     Rejected(Response<Body>),
@@ -68,7 +69,8 @@ impl Guards {
         let config = &services.ctx.config;
         let path = request.uri().path();
         match self.apis {
-            ClientPortApis::GrpcOnly if path == usage::ROUTE => {}
+            ClientPortApis::GrpcOnly
+                if [usage::ROUTE, usage::connections::ROUTE].contains(&path) => {}
             ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),
             ClientPortApis::MetricsOnly => return Route::Metrics,
             ClientPortApis::All | ClientPortApis::HttpOnly => {}
@@ -82,6 +84,9 @@ impl Guards {
 
         if path == usage::ROUTE {
             return Route::Top;
+        }
+        if path == usage::connections::ROUTE {
+            return Route::Connections;
         }
         if access::is_preflight(request) {
             return Route::Preflight;

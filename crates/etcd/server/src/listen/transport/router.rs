@@ -4,7 +4,8 @@ use super::deadline::{self, Deadline, TIMEOUT};
 use super::gateway::websocket::{self, WebSocketCall};
 use super::grpc::{self, GrpcCall};
 use super::guards::{Guards, Route, is_grpc};
-use super::{ClientPortApis, access, body_error_status, gateway, http, top};
+use super::{ClientPortApis, access, body_error_status, connections, gateway, http, top};
+use crate::listen::connections::Activity;
 use crate::listen::context::ClientServiceContext;
 use crate::listen::limits::retry::for_clientv3;
 use crate::listen::limits::{Budgets, CALL_BYTES, SMALL_MESSAGE_BYTES};
@@ -29,6 +30,7 @@ pub(super) struct PerConnectionRouter {
     ctx: OnceLock<Arc<ClientServiceContext>>,
     pub(super) guards: Guards,
     pub(super) budgets: Arc<Budgets>,
+    activity: Activity,
     token_grace: ConnectionTokenGrace,
     pub(super) client: Client,
     /// Signals that a request has arrived, for connections over the limit.
@@ -43,6 +45,7 @@ impl PerConnectionRouter {
         guards: Guards,
         client: Client,
         budgets: Budgets,
+        activity: Activity,
     ) -> PerConnectionRouter {
         let ctx = OnceLock::new();
         let request_received = Notify::new();
@@ -52,6 +55,7 @@ impl PerConnectionRouter {
             ctx,
             guards,
             budgets: Arc::new(budgets),
+            activity,
             token_grace: ConnectionTokenGrace::new(),
             client,
             request_received,
@@ -92,7 +96,9 @@ impl PerConnectionRouter {
     }
 
     fn connection_context(&self, services: &Services) -> &Arc<ClientServiceContext> {
-        self.ctx.get_or_init(|| Arc::new(services.ctx.for_connection(self.budgets.clone())))
+        self.ctx.get_or_init(|| {
+            Arc::new(services.ctx.for_connection(self.budgets.clone(), self.activity.clone()))
+        })
     }
 
     /// Routes an HTTP/2 request.
@@ -210,6 +216,11 @@ impl PerConnectionRouter {
                         &self.client,
                     ))
                     .await;
+                }
+                Route::Connections => {
+                    let ctx = self.connection_context(services);
+                    let response = connections::response(request, ctx, &self.guards, &self.client);
+                    return Box::pin(response).await;
                 }
                 Route::Preflight => Response::default(),
                 Route::GatewayError(status) => gateway::reject(&status),

@@ -3,6 +3,7 @@
 
 use crate::budget::Reservation;
 use crate::listen::access::OngoingAccess;
+use crate::listen::connections::Activity;
 use bytes::Bytes;
 use etcd_member::WatchStreamRequest;
 use keyspace::{CreateWatchRequest, Query, RangeRequest, WatchPayload, WatchResponse};
@@ -16,6 +17,7 @@ const WATCHER_BYTES: usize = 768;
 /// Tracks a stream's watchers from their create request until they end.
 pub(super) struct StreamWatchers {
     reservation: Reservation,
+    activity: Activity,
     /// The requests in flight, in order. A create request has keys.
     pending: VecDeque<Option<WatchedKeys>>,
     active: BTreeMap<i64, WatchedKeys>,
@@ -29,9 +31,10 @@ struct WatchedKeys {
 }
 
 impl StreamWatchers {
-    pub(super) fn new(reservation: Reservation) -> StreamWatchers {
+    pub(super) fn new(reservation: Reservation, activity: Activity) -> StreamWatchers {
         StreamWatchers {
             reservation,
+            activity,
             pending: VecDeque::new(),
             active: BTreeMap::new(),
             denied: BTreeSet::new(),
@@ -63,7 +66,9 @@ impl StreamWatchers {
             self.release(&keys);
             return None;
         };
-        self.active.insert(watch_id, keys);
+        if self.active.insert(watch_id, keys).is_none() {
+            self.activity.add_watcher();
+        }
         Some(watch_id)
     }
 
@@ -74,6 +79,7 @@ impl StreamWatchers {
             return false;
         }
         if let Some(keys) = self.active.remove(&response.watch_id) {
+            self.activity.remove_watchers(1);
             self.release(&keys);
         }
         self.denied.remove(&response.watch_id)
@@ -119,6 +125,12 @@ impl StreamWatchers {
 
     fn release(&mut self, keys: &WatchedKeys) {
         self.reservation.resize(self.reservation.amount() - keys.bytes());
+    }
+}
+
+impl Drop for StreamWatchers {
+    fn drop(&mut self) {
+        self.activity.remove_watchers(self.active.len());
     }
 }
 
