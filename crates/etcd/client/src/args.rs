@@ -2,6 +2,7 @@
 
 pub(crate) mod auth;
 pub(crate) mod cluster;
+pub(crate) mod connections;
 pub(crate) mod etcdctl;
 pub(crate) mod etcdutl;
 pub(crate) mod go_flags;
@@ -86,6 +87,8 @@ pub(crate) enum QuorateCommand {
     },
     /// Show which prefixes take the space, and which clients and prefixes make the load
     Top(usage::TopArgs),
+    /// List the client connections of all members, those with the most watchers and leases first
+    Connections(usage::connections::ConnectionsArgs<connections::ConnectionsCommand>),
     /// Show, upgrade or downgrade the etcd cluster version
     #[command(subcommand)]
     ClusterVersion(version::ClusterVersionCommand),

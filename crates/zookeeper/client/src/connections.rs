@@ -8,9 +8,10 @@ use tokio::time::timeout;
 use usage::connections::{Action, ConnectionsArgs, ConnectionsReport, Request, VIRTUAL_NODE};
 use znodes::{ErrorCode, WriteOp};
 
-const MAY_NOT_LIST: &str = "not authorized: authenticate as the super user, or with all permissions on / (if / is open to \
-     everyone, also read and admin on every protected node). Without the admin server, only the \
-     super user is authorized, unless 4lw.commands.whitelist has cons";
+const MAY_NOT_LIST: &str = "not authorized: authenticate as the super user, or with all \
+     permissions on / (if / is open to everyone, also read and admin on every protected node). \
+     Without the admin server, only the super user is authorized, unless 4lw.commands.whitelist \
+     has cons";
 const MAY_NOT_ACT: &str =
     "not authorized: authenticate as the super user, or with all permissions on a restricted /";
 

@@ -1,7 +1,7 @@
-//! What an administrator sees of other clients, and does to them. The driver checks the permissions.
+//! What an administrator sees of other clients, and does to them. The driver checks permissions.
 //!
-//! A session is ended by a closeSession in its name. No leader, Java's included, checks which server
-//! sends that request, because an expiry sends the same.
+//! A session is ended by a closeSession in its name. No leader, Java's included, checks which
+//! server sends that request, because an expiry sends the same.
 
 use crate::audit::{AuditEvent, AuditResult};
 use crate::connection::{Connection, ConnectionStage};

@@ -21,6 +21,7 @@ mod backup;
 mod body;
 mod caller;
 mod commands;
+mod connections;
 mod json;
 mod outcome;
 mod page;
@@ -187,8 +188,10 @@ async fn route(
         {
             // This port has no TLS, so it accepts no credentials.
             let login = caller.login(clients, Vec::new());
-            let text =
-                with_metrics(clients, &login, |view| view.prometheus()) + &metrics::process();
+            let problems = health_facts::problem_metric(clients).await;
+            let text = with_metrics(clients, &login, |view| view.prometheus())
+                + &metrics::process()
+                + &problems;
             text_response(clients, StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", text)
         }
         HttpServiceKind::Metrics => not_found(clients),
