@@ -15,3 +15,4 @@ pub mod late_lock_calls;
 pub mod node;
 pub mod other_builds;
 pub mod sites;
+pub mod sources;

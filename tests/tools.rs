@@ -1,9 +1,11 @@
 //! Tests of the command line, `dev`, `lab`, `check` and `why`.
 
 pub mod bench_latency;
+pub mod both_products;
 pub mod browser;
 pub mod check;
 pub mod command_line;
+pub mod connections;
 pub mod dev;
 pub mod dev_page;
 pub mod etcdctl;

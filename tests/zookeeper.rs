@@ -22,6 +22,7 @@ pub mod priority;
 pub mod quotas;
 pub mod reconfig;
 pub mod reconnects;
+pub mod recursive;
 pub mod repair;
 pub mod restore;
 pub mod scripts;

@@ -36,7 +36,7 @@ fn restores_only_missing_data_unless_told_to_overwrite(product: Product) {
 
         assert!(
             failure(&cluster, &format!("/typo {point}"))
-                .contains("the archive has nothing under \"/typo\"")
+                .contains("the source has nothing under \"/typo\"")
         );
         let other_option = product.select("--digest a:b", "--dial-timeout 1");
         assert!(

@@ -145,6 +145,7 @@ fn etcd_requires_root_and_audits_who_closed_a_connection() {
     let report = json(as_alice("connections --json --user root:r"));
     let own = rows(&report).iter().find(|row| !row["certificate"].is_null()).expect("a TLS client");
     assert!(own["user"] == "root" && own["certificate"]["subject"] == "CN=alice", "{report}");
+    assert_issued_for_30_days(&own["certificate"]);
 
     let victim = TcpStream::connect(plain.trim_start_matches("http://")).expect("connect");
     let local = victim.local_addr().unwrap().to_string();
@@ -252,6 +253,7 @@ fn zookeeper_lists_certificates_across_pages() {
     let secure: Vec<_> = sessions.iter().filter(|row| !row["certificate"].is_null()).collect();
     assert_eq!([sessions.len(), secure.len()], [11, 1], "{report}");
     assert!(secure[0]["user"] == "CN=alice" && secure[0]["certificate"]["subject"] == "CN=alice");
+    assert_issued_for_30_days(&secure[0]["certificate"]);
 }
 
 #[test]
@@ -315,6 +317,12 @@ mod originals {
             successor.write(create(&path, 0, PERSISTENT));
         }
     }
+}
+
+fn assert_issued_for_30_days(certificate: &Value) {
+    let expires: jiff::Timestamp = text(&certificate["expires"]).parse().expect("a time");
+    let days = expires.duration_since(jiff::Timestamp::now()).as_hours() / 24;
+    assert!(certificate["issuer"] == "CN=authority" && (28..=30).contains(&days), "{certificate}");
 }
 
 fn quorate(line: &str) -> Output {

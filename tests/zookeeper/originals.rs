@@ -18,6 +18,7 @@ pub mod observers;
 pub mod operators;
 pub mod priority;
 pub mod reconfig;
+pub mod recursive;
 pub mod repair;
 pub mod sasl;
 pub mod secure_clients;

@@ -56,6 +56,10 @@ pub(crate) enum Command {
         #[command(subcommand)]
         action: Box<zookeeper_client::ZkSubcommand>,
     },
+    /// List the changes in a snapshot, a data directory or an archive: who, what and when
+    Changes(Box<inspect::ChangesArgs>),
+    /// Compare two snapshots, data directories, archives or running clusters
+    Diff(Box<inspect::DiffArgs>),
     /// Verify and restore a continuous backup, or recover deleted data from it
     Backup {
         #[command(subcommand)]

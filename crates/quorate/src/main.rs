@@ -13,6 +13,7 @@
 //!   quorate check                               configuration validation
 //!   quorate get, put, del, watch, lease, …      a small etcd client
 //!   quorate zk                                  a small ZooKeeper client
+//!   quorate changes, diff                       read snapshots, data directories and archives
 //!   quorate why                                 explains leader changes
 //!   quorate restore                             creates a new cluster from old data directories
 //!   quorate recover                             makes one member the only member
@@ -104,17 +105,22 @@ fn command(command: Command) -> ExitCode {
         Command::Dev(options) => dev::run(&options),
         Command::Lab(options) => lab::run(&options),
         Command::Check(options) => check::run(&options),
-        Command::EtcdClient(command) => command.run(|status| {
-            zookeeper_client::status_if_zookeeper(
-                &status.endpoints,
-                status.tls_files,
-                status.timeout,
-                status.json,
-                status.is_simple,
-                status.check,
-            )
-        }),
-        Command::Zk { reach, action } => zookeeper_client::run(&reach, &action),
+        Command::EtcdClient(command) => command.run(
+            |status| {
+                zookeeper_client::status_if_zookeeper(
+                    &status.endpoints,
+                    status.tls_files,
+                    status.timeout,
+                    status.json,
+                    status.is_simple,
+                    status.check,
+                )
+            },
+            inspect::open_keys,
+        ),
+        Command::Zk { reach, action } => zookeeper_client::run(&reach, &action, inspect::open_tree),
+        Command::Changes(options) => inspect::changes(&options),
+        Command::Diff(options) => inspect::diff(&options),
         Command::Completion { shell } => {
             // Ignore write errors: the reader may close the pipe early.
             let _ = std::io::stdout().write_all(&Cli::completion(shell));

@@ -52,12 +52,12 @@ fn plan_names_every_selected_key(product: Product) {
 
         // An exclusion is a prefix for etcd, and a subtree for ZooKeeper.
         for (selection, error) in [
-            ("/a /typo", "the archive has nothing under \"/typo\""),
-            ("/a --exclude /a/typo", "matches nothing in the archive"),
+            ("/a /typo", "the source has nothing under \"/typo\""),
+            ("/a --exclude /a/typo", "matches nothing in the source"),
             ("/a --exclude /b/1", "is outside the prefixes or paths"),
             ("/a /a/old/x --exclude /a/old", "leaves nothing of \"/a/old/x\""),
             ("/a /a/old --exclude /a/o", product.select("leaves nothing", "matches nothing")),
-            ("--exact /a/o", product.select("the archive has nothing", "--exact does not apply")),
+            ("--exact /a/o", product.select("the source has nothing", "--exact does not apply")),
         ] {
             let message = failure(&cluster, &format!("{selection} {point} --yes"));
             assert!(message.contains(error), "{selection}: {message}");

@@ -45,6 +45,10 @@ impl Client {
         Client::open(server.client, None, CLIENT_TIMEOUT, true, 0, 0)
     }
 
+    pub fn session(&self) -> i64 {
+        self.connection.session
+    }
+
     /// Resumes this client's session on a new connection, and leaves this one open.
     pub fn resume(&self, server: &Server) -> Client {
         let client =

@@ -30,7 +30,9 @@ pub use contents::{Contents, ManifestError, edit_manifest, offer, read_manifest}
 pub use format::Damage;
 pub use owner::{Owner, find_owner};
 pub use prune::{PruneError, probe, prune, read_retention};
-pub use replay::{Loader, Machine, RestoreError, Restored, Target, VerifiedRange, restore, verify};
+pub use replay::{
+    Loader, Machine, RestoreError, Restored, Target, VerifiedRange, restore, verify, walk,
+};
 pub use settings::{BackupSettings, SettingsError, format_duration, parse_duration};
 pub use store::{Location, LocationError, Store, StoreError, Version};
 pub use upload::{

@@ -3,9 +3,11 @@
 mod error;
 mod nearest;
 mod target;
+mod walk;
 
 pub use error::RestoreError;
 pub use target::Target;
+pub use walk::walk;
 
 use crate::format::{decode_segment, read_segment};
 use crate::prefetch::prefetch;

@@ -38,6 +38,7 @@ pub mod progress;
 pub mod scratch;
 pub mod signals;
 pub mod socket;
+pub mod source;
 pub mod table;
 pub mod text;
 pub mod units;

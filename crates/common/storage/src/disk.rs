@@ -24,6 +24,7 @@
 #[cfg(target_os = "linux")]
 mod direct;
 mod free_space;
+mod observed;
 mod overlay;
 mod overwrite;
 mod read_buffer;
@@ -82,7 +83,18 @@ impl Disk {
     /// Like [`Disk::read_only`], but accepts changes and keeps them in memory. Recovery can thus
     /// run without an effect.
     pub fn preview(root: &Path) -> Disk {
-        Disk::new(overlay::Overlay::new(Disk::read_only(root), false))
+        Disk::read_only(root).in_memory()
+    }
+
+    /// Like [`Disk::read_only`], for a directory that may be in use. It takes no locks, and an open
+    /// file does not grow.
+    pub fn observed(root: &Path) -> Disk {
+        Disk::new(observed::ObservedDir(Disk::read_only(root)))
+    }
+
+    /// Keeps all changes to this disk in memory.
+    pub fn in_memory(self) -> Disk {
+        Disk::new(overlay::Overlay::new(self, false))
     }
 
     /// The constructor that `QUORATE_TEST_DISK` selects. Always `None` without the `test-hooks`

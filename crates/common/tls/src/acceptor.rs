@@ -48,6 +48,7 @@ pub struct Acceptor {
 pub struct ClientCertificateIdentity {
     /// The common name of the client certificate.
     pub common_name: Option<String>,
+    pub certificate: Option<VerifiedPeerCertificate>,
 }
 
 impl Acceptor {
@@ -94,7 +95,8 @@ impl Acceptor {
         Ok((
             stream,
             ClientCertificateIdentity {
-                common_name: client.and_then(|client| client.common_name()),
+                common_name: client.as_ref().and_then(Certificate::common_name),
+                certificate: client.map(VerifiedPeerCertificate),
             },
         ))
     }

@@ -26,6 +26,18 @@ impl VerifiedPeerCertificate {
     pub fn subject(&self) -> String {
         distinguished_name(self.0.fields().subject())
     }
+
+    /// The certificate's issuer, in the same notation.
+    pub fn issuer(&self) -> String {
+        distinguished_name(self.0.fields().issuer())
+    }
+
+    /// The end of the certificate's validity: `2027-01-31T12:00:00Z`.
+    pub fn expires(&self) -> String {
+        let time = self.0.fields().validity().not_after.to_datetime();
+        let (hour, minute, second) = time.to_hms();
+        format!("{}T{hour:02}:{minute:02}:{second:02}Z", time.date())
+    }
 }
 
 pub(crate) fn distinguished_name(name: &X509Name<'_>) -> String {

@@ -32,7 +32,7 @@ pub(crate) enum Requester {
     Viewer,
 }
 
-/// The prefix and the window in seconds.
+/// The prefix, and the window in seconds or the ranking.
 type Key = (Vec<u8>, u64);
 
 pub(crate) struct Cache<T>(Arc<Mutex<State<T>>>);

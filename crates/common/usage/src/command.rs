@@ -5,8 +5,9 @@ use crate::names::unescape;
 use crate::prefixes::{KEY_BYTES_MAX, KeySyntax, ROWS_MAX, Row};
 use crate::query::{DEFAULT_LIMIT, Query, QueryError, Subject, check_prefix, poll};
 use crate::sampling::WINDOW_SECONDS_MAX;
-use crate::space::{Space, SpaceReport};
+use crate::space::{Ranking, Space, SpaceReport};
 use clap::{Args, value_parser};
+use cli::progress::Progress;
 use cli::table::Table;
 use cli::units::size;
 use serde::Serialize;
@@ -23,12 +24,25 @@ pub struct TopArgs {
     /// Show only the load, which needs no scan
     #[arg(long)]
     load: bool,
+    /// Rank the space by this quantity
+    #[arg(long, value_name = "QUANTITY", default_value = "size", conflicts_with = "load")]
+    sort: Ranking,
     /// Maximum number of rows per table
     #[arg(long, value_name = "ROWS", default_value_t = DEFAULT_LIMIT as u64, value_parser = value_parser!(u64).range(1..=ROWS_MAX as u64))]
     limit: u64,
     /// Period of the load
     #[arg(long, value_name = "SECONDS", default_value_t = WINDOW_SECONDS_MAX, value_parser = value_parser!(u64).range(1..=WINDOW_SECONDS_MAX))]
     window: u64,
+}
+
+impl TopArgs {
+    /// The options for stored data, which has no load.
+    pub fn for_source(&self) -> Result<TopArgs, ReportError> {
+        if self.load || self.window != WINDOW_SECONDS_MAX {
+            return Err(ReportError::SourceWithoutLoad);
+        }
+        Ok(TopArgs { space: true, ..self.clone() })
+    }
 }
 
 /// The load of all members, and the space of one, since all hold the same data.
@@ -71,6 +85,8 @@ pub enum ReportError {
          add --space"
     )]
     PrefixWithoutLoad,
+    #[error("a source records no load: remove --load and --window, or --source")]
+    SourceWithoutLoad,
     #[error("cannot get the usage{failures}")]
     Incomplete { failures: String },
 }
@@ -124,9 +140,12 @@ impl ClusterReport {
             let mut send = async |query: &Query| {
                 send(query).await.inspect(|_| self.has_requested_space = true)
             };
-            match poll(&Query { subject: Subject::Space, ..query.clone() }, timeout, &mut send)
-                .await
-            {
+            let subject = match args.sort {
+                Ranking::Size => Subject::Space,
+                Ranking::Count => Subject::Count,
+            };
+            let _progress = Progress::start("Scanning");
+            match poll(&Query { subject, ..query.clone() }, timeout, &mut send).await {
                 Ok((report, age_ms)) => {
                     self.space = Some(MemberSpace { member: member.clone(), age_ms, report })
                 }
@@ -180,32 +199,38 @@ impl ClusterReport {
     fn space_text(&self) -> Option<String> {
         let MemberSpace { member, age_ms, report: SpaceReport { total, prefixes } } =
             self.space.as_ref()?;
-        let headings: &[&str] = match self.request.2 {
-            KeySyntax::Bytes => &["prefix", "size", "share", "keys", "history", "revisions"],
-            KeySyntax::Paths => &["path", "size", "share", "nodes"],
+        let ranking = self.request.0.sort;
+        let mut headings = match self.request.2 {
+            KeySyntax::Bytes => vec!["prefix", "size", "share", "keys", "history", "revisions"],
+            KeySyntax::Paths => vec!["path", "size", "share", "nodes"],
         };
-        let mut table = Table::new(headings);
-        for (label, Space { bytes, history_bytes, keys, revisions }) in
-            prefixes.iter().flat_map(lines)
-        {
-            table.row([
+        let unit = headings[3];
+        // The ranked quantity precedes its share.
+        let ranked_column = if ranking == Ranking::Count { 3 } else { 1 };
+        headings.swap(1, ranked_column);
+        let mut table = Table::new(&headings);
+        for (label, space) in prefixes.iter().flat_map(lines) {
+            let Space { bytes, history_bytes, keys, revisions } = space;
+            let mut cells = [
                 label,
                 size(bytes),
-                percent(bytes, total.bytes),
+                percent(ranking.weight(&space), ranking.weight(total)),
                 keys.to_string(),
                 size(history_bytes),
                 revisions.to_string(),
-            ]);
+            ];
+            cells.swap(1, ranked_column);
+            table.row(cells);
         }
+
         let age =
             if *age_ms >= 1000 { format!(", {} s ago", age_ms / 1000) } else { String::new() };
         let table = if prefixes.is_empty() { String::new() } else { table.text() };
         let member = storage::escape_controls(member, &[]);
         Some(format!(
-            "Space: {} in {} {} (on {member}{age})\n{table}",
+            "Space: {} in {} {unit} (on {member}{age})\n{table}",
             size(total.bytes),
-            total.keys,
-            headings[3]
+            total.keys
         ))
     }
 

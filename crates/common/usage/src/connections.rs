@@ -68,6 +68,8 @@ pub struct Connection {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Certificate {
     subject: String,
+    issuer: String,
+    expires: String,
 }
 
 /// Consecutive connections of a member.
@@ -110,8 +112,8 @@ impl Page {
 }
 
 impl Certificate {
-    pub fn new(subject: &str) -> Certificate {
-        Certificate { subject: printable_name(subject) }
+    pub fn new(subject: &str, issuer: &str, expires: String) -> Certificate {
+        Certificate { subject: printable_name(subject), issuer: printable_name(issuer), expires }
     }
 }
 

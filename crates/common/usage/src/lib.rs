@@ -14,6 +14,7 @@
 
 mod cache;
 mod command;
+pub mod connections;
 mod dominant;
 mod load;
 mod member;
@@ -22,6 +23,7 @@ mod prefixes;
 mod query;
 mod sampling;
 mod space;
+mod stored;
 
 pub use cache::DataVersion;
 pub use command::{ClusterReport, ReportError, TopArgs};
@@ -32,3 +34,4 @@ pub use prefixes::{KEY_BYTES_MAX, KeySyntax, Row, VisibleLength};
 pub use query::{NOT_AUTHORIZED, Query, QueryError, ROUTE, Response, Subject, VIRTUAL_NODE};
 pub use sampling::{Sampled, SampledRequest, sample};
 pub use space::{Space, SpaceReport, SpaceScan};
+pub use stored::measure;

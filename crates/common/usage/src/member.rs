@@ -3,11 +3,12 @@
 use crate::cache::{Cache, DataVersion, Requester, lock};
 use crate::dominant::{Dominant, huge_bytes_min};
 use crate::load::{self, LoadReport, LoadSummary, NOISY_WINDOW_SECONDS};
-use crate::prefixes::{KeySyntax, PrefixTree, PrefixTreeBuilder, VisibleLength};
+use crate::prefixes::{KeySyntax, PrefixTree, PrefixTreeBuilder, Row, VisibleLength};
 use crate::query::{Query, Response, Subject};
 use crate::sampling::{Sample, SampleWindow, Sampled, SampledRequest};
-use crate::space::{Space, SpaceReport, SpaceScan};
+use crate::space::{RankedSpace, Ranking, SpaceReport, SpaceScan};
 use consensus::Instant;
+use health::Lockout;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -21,8 +22,10 @@ pub struct Usage {
     samples: Arc<Mutex<SampleWindow>>,
     /// The latest result, and its expiry.
     noisy_client: Mutex<(Option<Dominant>, Instant)>,
+    /// The lockouts of the latest facts, and their names.
+    lockouts: Mutex<Vec<(Lockout, Vec<String>)>>,
     load: Cache<LoadSummary>,
-    space: Cache<PrefixTree<Space>>,
+    space: Cache<PrefixTree<RankedSpace>>,
 }
 
 impl Usage {
@@ -32,6 +35,7 @@ impl Usage {
             huge_bytes_min: huge_bytes_min(quota_bytes),
             samples: Arc::default(),
             noisy_client: Mutex::default(),
+            lockouts: Mutex::default(),
             load: Cache::new(),
             space: Cache::new(),
         }
@@ -67,28 +71,34 @@ impl Usage {
                     .json(),
                 None,
             ),
+            Subject::Lockouts => {
+                let named = if names_clients { lock(&self.lockouts).clone() } else { Vec::new() };
+                (Response::current(named).json(), None)
+            }
             Subject::NoisyClient => {
                 let client = self.noisy_client(now);
                 let visible_clients =
                     if names_clients { Vec::from_iter(client) } else { Vec::new() };
                 (Response::current(visible_clients).json(), None)
             }
-            Subject::Space => {
-                let (response, scan) = self.space(now, &query.prefix, version, Requester::Top);
-                let rows =
-                    |tree: &PrefixTree<Space>| tree.redact(visible).rows(self.syntax, query.limit);
-                (
-                    response
-                        .map(|tree| SpaceReport { total: tree.total, prefixes: rows(&tree) })
-                        .json(),
-                    scan,
-                )
+            Subject::Space | Subject::Count => {
+                let ranking =
+                    if query.subject == Subject::Count { Ranking::Count } else { Ranking::Size };
+                let (response, scan) =
+                    self.space(now, &query.prefix, ranking, version, Requester::Top);
+                let report = |tree: Arc<PrefixTree<RankedSpace>>| {
+                    let rows = tree.redact(visible).rows(self.syntax, query.limit);
+                    let prefixes = rows.into_iter().map(Row::without_weights).collect();
+                    SpaceReport { total: tree.total.space, prefixes }
+                };
+                (response.map(report).json(), scan)
             }
             Subject::HugePrefix if version.bytes < self.huge_bytes_min => {
                 (Response::current(Vec::<Dominant>::new()).json(), None)
             }
             Subject::HugePrefix => {
-                let (response, scan) = self.space(now, &query.prefix, version, Requester::Status);
+                let (response, scan) =
+                    self.space(now, &query.prefix, Ranking::Size, version, Requester::Status);
                 (
                     response
                         .map(|tree| Vec::from_iter(self.find_huge(&tree.redact(visible))))
@@ -97,6 +107,16 @@ impl Usage {
                 )
             }
         }
+    }
+
+    /// Returns the form for public facts, and keeps the names for administrators.
+    pub fn anonymize(&self, mut lockouts: Vec<Lockout>) -> Vec<Lockout> {
+        let split = |lockout: &mut Lockout| {
+            let names = std::mem::take(&mut lockout.names);
+            (lockout.clone(), names)
+        };
+        *lock(&self.lockouts) = lockouts.iter_mut().map(split).collect();
+        lockouts
     }
 
     /// The noisy client for the verdict. Any viewer may cause this call.
@@ -119,18 +139,18 @@ impl Usage {
         if version.bytes < self.huge_bytes_min {
             return (None, None);
         }
-        let (response, scan) = self.space(now, b"", version, Requester::Viewer);
+        let (response, scan) = self.space(now, b"", Ranking::Size, version, Requester::Viewer);
         (response.result.and_then(|tree| self.find_huge(&tree)), scan)
     }
 
-    fn find_huge(&self, tree: &PrefixTree<Space>) -> Option<Dominant> {
-        let node = tree.dominant().filter(|node| node.total.bytes >= self.huge_bytes_min)?;
+    fn find_huge(&self, tree: &PrefixTree<RankedSpace>) -> Option<Dominant> {
+        let node = tree.dominant().filter(|node| node.total.space.bytes >= self.huge_bytes_min)?;
         Some(Dominant {
             name: self.syntax.display(&node.prefix),
-            amount: node.total.bytes,
-            total: tree.total.bytes,
+            amount: node.total.space.bytes,
+            total: tree.total.space.bytes,
             is_bytes: true,
-            history_bytes: node.total.history_bytes,
+            history_bytes: node.total.space.history_bytes,
         })
     }
 
@@ -138,14 +158,20 @@ impl Usage {
         &self,
         now: Instant,
         prefix: &[u8],
+        ranking: Ranking,
         version: DataVersion,
         requester: Requester,
-    ) -> (Response<Arc<PrefixTree<Space>>>, Option<SpaceScan>) {
+    ) -> (Response<Arc<PrefixTree<RankedSpace>>>, Option<SpaceScan>) {
         let base = self.base(prefix);
-        let (response, job) = self.space.get(now, (base.clone(), 0), version, requester);
+        let (response, job) =
+            self.space.get(now, (base.clone(), ranking as u64), version, requester);
         (
             response,
-            job.map(|job| SpaceScan { builder: PrefixTreeBuilder::new(self.syntax, &base), job }),
+            job.map(|job| SpaceScan {
+                builder: PrefixTreeBuilder::new(self.syntax, &base),
+                job,
+                ranking,
+            }),
         )
     }
 

@@ -23,6 +23,8 @@ const PREFIX_BYTES_MAX: usize = 2048;
 /// Range of the interval between polls.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
+/// Maximum time that `top` waits for the first result of a member that keeps responding.
+const COMPUTE_WAIT_MAX: Duration = Duration::from_secs(600);
 /// Maximum time that a command waits for the rate limit, if an older result exists.
 const REFRESH_WAIT_MAX_MS: u64 = 1_500;
 
@@ -31,19 +33,25 @@ const REFRESH_WAIT_MAX_MS: u64 = 1_500;
 pub enum Subject {
     /// A [`crate::SpaceReport`].
     Space,
+    /// The same, ranked by the number of keys.
+    Count,
     /// A [`crate::LoadReport`].
     Load,
     /// A list of at most one [`crate::Dominant`].
     HugePrefix,
     /// The same for a client.
     NoisyClient,
+    /// A list of pairs: a [`health::Lockout`] and its names.
+    Lockouts,
 }
 
-const SUBJECTS: [(Subject, &str); 4] = [
+const SUBJECTS: [(Subject, &str); 6] = [
     (Subject::Space, "space"),
+    (Subject::Count, "count"),
     (Subject::Load, "load"),
     (Subject::HugePrefix, "huge-prefix"),
     (Subject::NoisyClient, "noisy-client"),
+    (Subject::Lockouts, "lockouts"),
 ];
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -82,9 +90,7 @@ pub(crate) enum PollError<E: fmt::Display> {
     Timeout { seconds: f64 },
     #[error("invalid response: {0}")]
     InvalidResponse(serde_json::Error),
-    #[error(
-        "the member is still computing after {seconds} s: repeat the command, or raise --timeout"
-    )]
+    #[error("the member is still computing after {seconds} s: repeat the command")]
     StillComputing { seconds: f64 },
 }
 
@@ -117,7 +123,7 @@ impl Query {
                 "show" => {
                     let subject = SUBJECTS.iter().find(|(_, known)| *known == value);
                     query.subject = subject
-                        .ok_or_else(|| invalid("space, load, huge-prefix or noisy-client"))?
+                        .ok_or_else(|| invalid("space, count, load, huge-prefix or noisy-client"))?
                         .0;
                 }
                 "prefix" => query.prefix = check_prefix(percent_decode_str(value).collect())?,
@@ -181,6 +187,11 @@ pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
 ) -> Result<(T, u64), PollError<E>> {
     let started = Instant::now();
     let seconds = timeout.as_secs_f64();
+    let wait_max = match query.subject {
+        Subject::Space | Subject::Count | Subject::Load => timeout.max(COMPUTE_WAIT_MAX),
+        // The verdict does without the names.
+        _ => timeout,
+    };
     loop {
         let sent = tokio::time::timeout(timeout, send(query))
             .await
@@ -194,7 +205,9 @@ pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
             || query.subject == Subject::HugePrefix;
         match result {
             Some(result) if is_final || elapsed >= timeout => return Ok((result, age_ms)),
-            None if elapsed >= timeout => return Err(PollError::StillComputing { seconds }),
+            None if elapsed >= wait_max => {
+                return Err(PollError::StillComputing { seconds: wait_max.as_secs_f64() });
+            }
             _ => tokio::time::sleep(elapsed.clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await,
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::cache::Job;
 use crate::prefixes::{Measure, PrefixTree, PrefixTreeBuilder, Row};
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
@@ -23,11 +24,53 @@ pub struct SpaceReport {
     pub prefixes: Vec<Row<Space>>,
 }
 
+/// The quantity by which prefixes are ranked. A scan keeps only the largest prefixes, so each
+/// ranking needs its own.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub(crate) enum Ranking {
+    /// Bytes
+    Size,
+    /// Number of keys or nodes
+    Count,
+}
+
+impl Ranking {
+    pub(crate) fn weight(self, space: &Space) -> u64 {
+        match self {
+            Ranking::Size => space.bytes,
+            Ranking::Count => space.keys,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RankedSpace {
+    pub(crate) space: Space,
+    weight: u64,
+}
+
+impl Row<RankedSpace> {
+    pub(crate) fn without_weights(self) -> Row<Space> {
+        let Row { prefix, remainder, amount, children } = self;
+        let children = children.into_iter().map(Self::without_weights).collect();
+        Row { prefix, remainder, amount: amount.space, children }
+    }
+}
+
 /// A scan that the server must run, off the threads that serve requests. Dropping it abandons the
 /// scan.
 pub struct SpaceScan {
-    pub(crate) builder: PrefixTreeBuilder<Space>,
-    pub(crate) job: Job<PrefixTree<Space>>,
+    pub(crate) builder: PrefixTreeBuilder<RankedSpace>,
+    pub(crate) job: Job<PrefixTree<RankedSpace>>,
+    pub(crate) ranking: Ranking,
+}
+
+impl Space {
+    /// One revision of a key, or one node.
+    pub fn of_revision(bytes: u64, is_current: bool) -> Space {
+        let history_bytes = if is_current { 0 } else { bytes };
+        Space { bytes, history_bytes, keys: is_current.into(), revisions: 1 }
+    }
 }
 
 impl SpaceScan {
@@ -39,7 +82,9 @@ impl SpaceScan {
         step: impl FnOnce(&mut dyn FnMut(&[u8], Space)) -> bool,
     ) -> Option<(SpaceScan, Duration)> {
         let started = Instant::now();
-        let has_more = step(&mut |key, space| self.builder.add(key, &space));
+        let has_more = step(&mut |key, space| {
+            self.builder.add(key, &RankedSpace { space, weight: self.ranking.weight(&space) })
+        });
         let pause = self.job.account(started.elapsed());
         if has_more {
             return Some((self, pause));
@@ -49,15 +94,16 @@ impl SpaceScan {
     }
 }
 
-impl Measure for Space {
-    fn add(&mut self, other: &Space) {
-        self.bytes += other.bytes;
-        self.history_bytes += other.history_bytes;
-        self.keys += other.keys;
-        self.revisions += other.revisions;
+impl Measure for RankedSpace {
+    fn add(&mut self, other: &RankedSpace) {
+        self.space.bytes += other.space.bytes;
+        self.space.history_bytes += other.space.history_bytes;
+        self.space.keys += other.space.keys;
+        self.space.revisions += other.space.revisions;
+        self.weight += other.weight;
     }
 
     fn weight(&self) -> f64 {
-        self.bytes as f64
+        self.weight as f64
     }
 }

@@ -9,7 +9,8 @@ use bytes::Bytes;
 use clap::{Args, FromArgMatches};
 use etcd_wire::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::{
-    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, request_op, response_op,
+    Compare, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, request_op,
+    response_op,
 };
 use etcd_wire::pb::mvccpb::KeyValue;
 use futures_util::future::join_all;
@@ -90,10 +91,12 @@ impl BatchClient {
     /// Counts the keys of a range.
     pub fn count(&self, key: Bytes, range_end: Bytes) -> Result<i64> {
         let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
-        let response = self
-            .runtime
-            .block_on(self.client.read(async |rpc| rpc.kv().range(request.clone()).await));
-        Ok(response?.count)
+        Ok(self.range(&request)?.count)
+    }
+
+    pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse> {
+        let read = self.client.read(async |rpc| rpc.kv().range(request.clone()).await);
+        Ok(self.runtime.block_on(read)?)
     }
 
     /// Reads the keys concurrently.

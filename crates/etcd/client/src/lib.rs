@@ -31,6 +31,7 @@ pub use args::options::{OutputArgs, TlsArgs};
 pub use batch::{BatchClient, GuardedPut, PutOutcome, prefix_range};
 pub use blocking::{add_member, remove_member, write_key};
 pub use commands::concurrency::{LOCK_GUARD_SUBCOMMAND, run_lock_guard};
+pub use commands::source::OpenSource;
 pub use commands::status::{StatusFallback, StatusOptions};
 pub use connection::endpoint::{Endpoint, http_connector};
 pub use frontend::etcdctl::etcdctl;

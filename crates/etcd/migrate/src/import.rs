@@ -21,6 +21,7 @@ mod tests;
 mod wal;
 
 pub use error::ImportError;
+pub(crate) use wal::GoLogSummary;
 
 use crate::backend::{GoFile, GoFileError};
 use crate::bolt::BoltFile;
@@ -39,7 +40,6 @@ use std::io;
 use std::path::Path;
 use storage::{Disk, DiskError, FileLock, Identity, LogOptions};
 use tracing::info;
-use wal::GoLogSummary;
 
 /// Imports by earlier releases keep the marker here until the last step, after moving
 /// `LEGACY_PARTS` into the data directory.
@@ -168,8 +168,6 @@ fn check_data_version(data_dir: &Path, version: &str) -> Result<(), UnsupportedV
     check_supported(format_args!("the data directory {}", data_dir.display()), version)
 }
 
-/// Locks the database file. This fails if Go etcd is running, and prevents it from starting during
-/// the import.
 /// Whether a database has only the empty bucket `meta`, as Go etcd creates it before it contacts its
 /// peers.
 fn is_unused(db: &Path) -> bool {
@@ -183,6 +181,8 @@ fn is_unused(db: &Path) -> bool {
     read().unwrap_or(false)
 }
 
+/// Locks the database file. This fails if Go etcd is running, and prevents it from starting during
+/// the import.
 fn lock(data_dir: &Path) -> Result<FileLock, ImportError> {
     let path = data_dir.join(MEMBER).join("snap/db");
     match FileLock::exclusive(FileLock::open_for_exclusive(&path).map_err(io_error("open", &path))?)

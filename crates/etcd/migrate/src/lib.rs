@@ -8,6 +8,7 @@
 //! | Restore a cluster from a snapshot or from copies of data directories | [`restore`] |
 //! | Recover from quorum loss | [`recover`] |
 //! | Inspect a data directory or a snapshot | [`data_dir`], [`snapshot_status`] |
+//! | Read the keys and the WAL of either | [`stored`] |
 //! | Read and write etcd's database file | [`backend`], [`export`] and [`excerpt`], on top of [`bolt`] |
 //! | Hash, defragment or change the storage version of a database file | [`database`] |
 
@@ -28,6 +29,9 @@ pub mod restore;
 mod salvage_hint;
 pub mod snapshot_status;
 mod staging;
+pub mod stored;
 pub mod to_etcd;
+mod writes;
 
-pub use replay::ReplayError;
+pub use replay::{ReplayError, apply_entry};
+pub use writes::Writes;

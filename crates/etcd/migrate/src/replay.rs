@@ -1,6 +1,6 @@
 //! Changes the keyspace of a member that is not running.
 
-use consensus::{Position, StateMachine};
+use consensus::{Entry, Position, StateMachine};
 use etcd_storage::{CleaningGoal, DataError, Machine, flush_and_clean};
 use etcd_wire::codec;
 use keyspace::{ValueStore, revision_after_restore};
@@ -37,21 +37,23 @@ pub(crate) fn catch_up(machine: &mut Machine, log: &Log) -> Result<(), ReplayErr
             .read(machine.applied().index + 1, last.index, BATCH_BYTES)
             .map_err(DataError::from)?;
         assert!(!entries.is_empty(), "an open log has no gaps");
-        for entry in entries {
-            let position = entry.position;
-            let invalid = |error: etcd_wire::Malformed| ReplayError::InvalidEntry {
-                position,
-                reason: error.to_string(),
-            };
-            match codec::decode(&entry).map_err(invalid)?.command {
-                Some(mut command) => {
-                    command.unshare_minor_values(entry.data.len());
-                    drop(machine.apply(position, command, &mut Vec::new()));
-                }
-                None => machine.skip(position),
-            }
-        }
+        entries.iter().try_for_each(|entry| apply_entry(machine, entry))?;
         flush_if_needed(machine)?;
+    }
+    Ok(())
+}
+
+/// Applies one entry. A command that fails is no error: its client got the same result.
+pub fn apply_entry(machine: &mut Machine, entry: &Entry) -> Result<(), ReplayError> {
+    let position = entry.position;
+    let decoded = codec::decode(entry)
+        .map_err(|error| ReplayError::InvalidEntry { position, reason: error.to_string() })?;
+    match decoded.command {
+        Some(mut command) => {
+            command.unshare_minor_values(entry.data.len());
+            drop(machine.apply(position, command, &mut Vec::new()));
+        }
+        None => machine.skip(position),
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, anyhow};
 use archive::{Product, Target};
 use clap::{Args, Subcommand};
 use etcd_client::OutputArgs;
-use jiff::Timestamp;
+use inspect::{parse_point, parse_time};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub enum BackupCommand {
     Verify(VerifyArgs),
     /// Write the state at a time, revision or zxid as an ordinary snapshot
     Restore(RestoreArgs),
-    /// Write a deleted prefix or subtree back into the running cluster
+    /// Write a deleted prefix or subtree back into the running cluster, also from a snapshot
     Recover(Box<RecoverArgs>),
     /// Have the cluster upload a base snapshot now, and accept the loss of any missing object
     Snapshot(SnapshotArgs),
@@ -86,15 +86,15 @@ pub(crate) struct TargetArgs {
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = false)]
 struct PointArgs {
-    /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, or a duration before now, such as "10m
-    /// ago"
+    /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, a time from a server's log, or a duration
+    /// before now, such as "10m ago"
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     to_time: Option<u64>,
     /// An etcd revision. Its write is included
     #[arg(long, value_name = "REVISION", value_parser = clap::value_parser!(u64).range(1..))]
     to_revision: Option<u64>,
     /// A ZooKeeper zxid, in decimal or with 0x. Its transaction is included
-    #[arg(long, value_name = "ZXID", value_parser = zxid)]
+    #[arg(long, value_name = "ZXID", value_parser = parse_point)]
     to_zxid: Option<u64>,
     /// The end of the archive
     #[arg(long)]
@@ -102,6 +102,11 @@ struct PointArgs {
 }
 
 impl TargetArgs {
+    pub(crate) fn has_point(&self) -> bool {
+        let PointArgs { to_time, to_revision, to_zxid, latest } = self.point;
+        latest || to_time.or(to_revision).or(to_zxid).is_some()
+    }
+
     pub(crate) fn target(&self, product: Product) -> Result<Target> {
         match (self.point.to_time, self.point.to_revision, self.point.to_zxid, product) {
             (Some(time_ms), ..) => Ok(Target::Time(time_ms)),
@@ -109,40 +114,14 @@ impl TargetArgs {
                 Ok(Target::Point(point))
             }
             (_, Some(_), ..) => {
-                Err(anyhow!("this is a ZooKeeper archive, which has no revisions; use --to-zxid"))
+                Err(anyhow!("this is ZooKeeper data, which has no revisions; use --to-zxid"))
             }
             (_, _, Some(_), _) => {
-                Err(anyhow!("this is an etcd archive, which has no zxids; use --to-revision"))
+                Err(anyhow!("this is etcd data, which has no zxids; use --to-revision"))
             }
             _ => Ok(Target::Latest),
         }
     }
-}
-
-/// Parses a time in RFC 3339, or a duration before now, into milliseconds since the Unix epoch.
-pub fn parse_time(text: &str) -> Result<u64> {
-    time_ms(text, Timestamp::now())
-}
-
-/// Parses a revision or a zxid.
-pub fn parse_point(text: &str) -> Result<u64> {
-    zxid(text)
-        .map_err(|_| anyhow!("expected a revision such as 4711, or a zxid such as 0x100000002"))
-}
-
-fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
-    let text = text.trim();
-    let time = match text.strip_suffix("ago") {
-        Some(duration) => {
-            archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok())
-        }
-        None => text.parse().ok(),
-    };
-    let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-    millis.context(
-        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 \
-         15:05+01:00\", or a duration such as \"10m ago\"",
-    )
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration> {
@@ -154,35 +133,4 @@ fn process_id(text: &str) -> Result<u64> {
     id.context(
         "expected the hexadecimal id after --member in the log of a member whose backup fails",
     )
-}
-
-fn zxid(text: &str) -> Result<u64> {
-    let lower = text.trim().to_ascii_lowercase();
-    let parsed = lower
-        .strip_prefix("0x")
-        .map_or_else(|| lower.parse(), |digits| u64::from_str_radix(digits, 16));
-    parsed.map_err(|_| anyhow!("expected a zxid such as 0x100000002 or 4294967298"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_needs_a_zone_or_a_duration() {
-        let now = Timestamp::from_second(1_000_000).unwrap();
-        for (text, seconds) in [
-            ("10m ago", 999_400),
-            ("1 day 2 hours ago", 906_400),
-            ("1970-01-01 02:00+01:00", 3600),
-            ("1970-01-01T00:00:01Z", 1),
-        ] {
-            assert_eq!(time_ms(text, now).unwrap(), seconds * 1000, "{text}");
-        }
-        for text in
-            ["10m", "ago", "-10m ago", "2026-03-01T14:05:00", "1960-01-01T00:00:00Z", "yesterday"]
-        {
-            assert!(time_ms(text, now).is_err(), "{text}");
-        }
-    }
 }

@@ -9,7 +9,6 @@ extern crate cli;
 mod args;
 mod etcd;
 mod list;
-mod opened;
 mod output;
 mod prune;
 mod recover;
@@ -18,9 +17,7 @@ mod restore;
 mod verify;
 mod zookeeper;
 
-pub use args::{
-    AdoptArgs, ArchiveArgs, BackupCommand, RestoreArgs, SnapshotArgs, parse_point, parse_time,
-};
+pub use args::{AdoptArgs, ArchiveArgs, BackupCommand, RestoreArgs, SnapshotArgs};
 pub use prune::PruneArgs;
 pub use recover::RecoverArgs;
 pub use restore::restore_file;

@@ -1,10 +1,10 @@
 //! `quorate backup list`.
 
 use crate::args::ArchiveArgs;
-use crate::opened::Archive;
 use crate::output::{describe_point, moment_json, point_json, print};
 use anyhow::Result;
 use archive::{Moment, Origin, Product, Range};
+use inspect::Archive;
 use serde_json::{Value, json};
 
 struct Output {

@@ -1,12 +1,12 @@
 //! `quorate backup prune`.
 
 use crate::args::{ArchiveArgs, duration};
-use crate::opened::parse_location;
 use crate::output::print;
 use anyhow::{Result, anyhow, bail};
 use archive::format_duration;
 use clap::Args;
 use cli::progress::with_progress;
+use inspect::parse_location;
 use serde_json::json;
 use std::time::Duration;
 

@@ -1,15 +1,14 @@
-//! `quorate backup recover`: writes prefixes or subtrees of the archive into a running cluster, as
+//! `quorate backup recover`: writes prefixes or subtrees of a source into a running cluster, as
 //! an ordinary client.
 //!
 //! ```text
-//!   connect ──▶ replay the archive ──▶ plan: compare with the cluster ──▶ execute, with --yes
+//!   connect ──▶ load the source ──▶ plan: compare with the cluster ──▶ execute, with --yes
 //! ```
 //!
 //! Each write is conditional on the state that the plan has seen, so a concurrent write takes
 //! precedence. The command keeps no state of its own, and can be repeated after an interruption.
 
 mod command;
-mod connection;
 mod error;
 mod keys;
 mod nodes;
@@ -19,28 +18,32 @@ mod selection;
 pub(crate) use error::RecoverError;
 
 use crate::args::{ArchiveArgs, TargetArgs};
-use crate::etcd::EtcdLoader;
-use crate::opened::Archive;
 use crate::output::{describe_point, point_json, print};
-use crate::zookeeper::TreeLoader;
-use archive::{Loader, Moment, Product, Restored};
+use archive::{Product, Target};
 use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
+use cli::source::SourceOptions;
 use command::PlanCommand;
-use connection::ClusterArgs;
 use error::Result;
+use inspect::{ClusterArgs, Loaded, Source, printable_name};
 use keys::KeyRecovery;
 use nodes::NodeRecovery;
-use report::{Category, Report, printable_name};
+use report::{Category, Report};
 use selection::{Selection, SelectionArgs};
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::path::PathBuf;
 
 /// Maximum number of keys or nodes with a request in flight.
 const PIPELINE_DEPTH: usize = 128;
 
 #[derive(Args, Clone, Debug)]
 #[command(
+    mut_group("PointArgs", |group| group.required(false)),
+    mut_args(|arg| match arg.get_id().as_str() {
+        "url" => arg.value_name("SOURCE").help(cli::source::SOURCE_HELP),
+        _ => arg,
+    }),
     after_help = "Exit status with --yes: 0 if everything is back, except for leased keys and ephemeral \
          nodes; 1 after an error; 3 if other keys or nodes were kept or skipped."
 )]
@@ -51,6 +54,9 @@ pub struct RecoverArgs {
     selection: SelectionArgs,
     #[command(flatten)]
     target: TargetArgs,
+    /// The separate --wal-dir or dataLogDir of a data directory
+    #[arg(long, visible_alias = "data-log-dir", value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
     /// Also replace values that differ from the archive, which destroys newer data. Leased keys,
     /// ephemeral nodes and recreated sequential nodes are kept
     #[arg(long)]
@@ -82,18 +88,27 @@ trait Recovery {
 }
 
 pub(crate) fn run(args: &RecoverArgs) -> Result<()> {
-    let archive = Archive::open(&args.archive.url).map_err(RecoverError::Archive)?;
-    let arguments = args.cluster.arguments(archive.product())?;
-    let selection = Selection::parse(&args.selection, archive.product())?;
-    match archive.product() {
-        Product::Etcd => recover_keys(args, &archive, &selection, &arguments),
-        Product::ZooKeeper => recover_nodes(args, &archive, &selection, &arguments),
+    let options = SourceOptions { timeline: args.target.timeline, wal_dir: args.wal_dir.clone() };
+    let source = Source::open(&args.archive.url, &options).map_err(RecoverError::Archive)?;
+    source.check_options().map_err(RecoverError::Archive)?;
+    if source.is_archive() && !args.target.has_point() {
+        return Err(RecoverError::MissingPoint);
+    }
+
+    let product = source.product();
+    let arguments = args.cluster.arguments(product)?;
+    let selection = Selection::parse(&args.selection, product)?;
+    let target = args.target.target(product).map_err(RecoverError::Archive)?;
+    match product {
+        Product::Etcd => recover_keys(args, &source, target, &selection, &arguments),
+        Product::ZooKeeper => recover_nodes(args, &source, target, &selection, &arguments),
     }
 }
 
 fn recover_keys(
     args: &RecoverArgs,
-    archive: &Archive,
+    source: &Source,
+    target: Target,
     selection: &Selection,
     arguments: &[String],
 ) -> Result<()> {
@@ -104,58 +119,55 @@ fn recover_keys(
     }
 
     let scratch = ScratchDir::inside(&std::env::temp_dir()).map_err(RecoverError::Archive)?;
-    let Restored { machine, moment, timeline, .. } =
-        replay(args, archive, EtcdLoader(scratch.path().join("member")))?;
-    recover(args, selection, timeline, moment, &mut KeyRecovery::new(client, machine, selection))
+    let Loaded { state, point, archived } =
+        source.read_keys(target, scratch.path()).map_err(RecoverError::Archive)?;
+    let state = KeyRecovery::new(client, state, selection);
+    recover(args, selection, Loaded { state, point, archived })
 }
 
 fn recover_nodes(
     args: &RecoverArgs,
-    archive: &Archive,
+    source: &Source,
+    target: Target,
     selection: &Selection,
     arguments: &[String],
 ) -> Result<()> {
     let mut client =
         zookeeper_client::BatchClient::connect(arguments).map_err(RecoverError::Connect)?;
 
-    let Restored { machine, moment, timeline, .. } = replay(args, archive, TreeLoader)?;
-    let result = recover(
-        args,
-        selection,
-        timeline,
-        moment,
-        &mut NodeRecovery::new(&mut client, machine.into_tree(), selection),
-    );
+    let result = source.read_tree(target).map_err(RecoverError::Archive).and_then(|loaded| {
+        let Loaded { state, point, archived } = loaded;
+        let state = NodeRecovery::new(&mut client, state, selection);
+        recover(args, selection, Loaded { state, point, archived })
+    });
     client.close();
     result
-}
-
-fn replay<L: Loader>(
-    args: &RecoverArgs,
-    archive: &Archive,
-    loader: L,
-) -> Result<Restored<L::Machine>> {
-    let target = args.target.target(archive.product()).map_err(RecoverError::Archive)?;
-    archive.restore(target, args.target.timeline, loader).map_err(RecoverError::Archive)
 }
 
 fn recover<R: Recovery>(
     args: &RecoverArgs,
     selection: &Selection,
-    timeline: u64,
-    moment: Moment,
-    recovery: &mut R,
+    loaded: Loaded<R>,
 ) -> Result<()> {
-    let point = describe_point(R::PRODUCT, timeline, moment);
-    check_archived(selection, recovery, &point)?;
+    let Loaded { state: mut recovery, point: number, archived } = loaded;
+    let (point, mut json) = match archived {
+        Some((timeline, moment)) => {
+            (describe_point(R::PRODUCT, timeline, moment), point_json(R::PRODUCT, timeline, moment))
+        }
+        None if R::PRODUCT == Product::Etcd => {
+            (R::PRODUCT.point(number), json!({"revision": number}))
+        }
+        None => (R::PRODUCT.point(number), json!({"zxid": format!("{number:#x}")})),
+    };
+    check_archived(selection, &recovery, &point)?;
     let plan = with_progress("comparing with the cluster", || recovery.plan(args.overwrite))?;
-    let command = PlanCommand::new(args, selection, R::PRODUCT, timeline, moment.point);
+    let timeline = archived.map(|(timeline, _)| timeline);
+    let command = PlanCommand::new(args, selection, R::PRODUCT, timeline, number);
 
     let mut lines = plan.lines(
         format!("Plan to recover from {point} into {}:", recovery.destination()),
         args.list_all,
     );
-    let mut json = point_json(R::PRODUCT, timeline, moment);
     json["product"] = R::PRODUCT.name().into();
     json["command"] = command.line.as_str().into();
     json["plan"] = plan.json();

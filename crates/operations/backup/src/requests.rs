@@ -2,11 +2,11 @@
 //! access to the cluster.
 
 use crate::args::{AdoptArgs, SnapshotArgs};
-use crate::opened::{Archive, parse_location};
 use crate::output::{describe_point, point_json, print};
 use anyhow::{Context, Result, bail};
 use archive::{Manifest, Store, edit_manifest, read_manifest};
 use cli::progress::with_progress;
+use inspect::{Archive, parse_location};
 use serde_json::json;
 use std::time::{Duration, Instant};
 

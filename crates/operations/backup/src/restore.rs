@@ -2,14 +2,14 @@
 
 use crate::Export;
 use crate::args::RestoreArgs;
-use crate::etcd::{EtcdLoader, revision_bump, skip_later_timelines};
-use crate::opened::Archive;
+use crate::etcd::{revision_bump, skip_later_timelines};
 use crate::output::{point_json, print};
-use crate::zookeeper::{TreeLoader, epoch_floor_above};
+use crate::zookeeper::{continue_above, epoch_floor_above};
 use anyhow::{Result, anyhow, bail};
 use archive::{Product, Restored, Target};
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
+use inspect::{Archive, EtcdLoader, TreeLoader};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
@@ -121,7 +121,7 @@ fn build(
         }
         Product::ZooKeeper => {
             let mut restored = archive.restore(target, timeline, TreeLoader)?;
-            restored.machine.continue_above(restored.highest_point);
+            continue_above(&mut restored.machine, restored.highest_point);
             export(restored, scratch)
         }
     }

@@ -1,15 +1,13 @@
 //! `quorate backup verify`.
 
 use crate::args::{ArchiveArgs, duration};
-use crate::etcd::EtcdLoader;
-use crate::opened::{Archive, MANIFEST_LOST, REPEATS_MAX};
 use crate::output::{describe_point, moment_json, print};
-use crate::zookeeper::TreeLoader;
 use anyhow::{Result, anyhow, bail};
 use archive::{Moment, Product, Range, VerifiedRange, format_duration};
 use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
+use inspect::{Archive, EtcdLoader, MANIFEST_LOST, REPEATS_MAX, TreeLoader};
 use serde_json::{Value, json};
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -125,7 +125,7 @@ pub struct MemberArgs {
     )]
     restore_to_time: Option<String>,
     /// The revision or zxid to restore, in decimal or with 0x. Its write is included
-    #[arg(long, env = "QUORATE_POD_RESTORE_TO_POINT", value_name = "REVISION_OR_ZXID", value_parser = backup::parse_point)]
+    #[arg(long, env = "QUORATE_POD_RESTORE_TO_POINT", value_name = "REVISION_OR_ZXID", value_parser = inspect::parse_point)]
     #[arg(requires = "restore_from", conflicts_with = "restore_to_time")]
     restore_to_point: Option<u64>,
     /// Restore only from this timeline. Required if several have the revision or zxid
@@ -150,7 +150,7 @@ impl MemberArgs {
 
     pub(crate) fn restore_target(&self) -> Result<Target> {
         match &self.restore_to_time {
-            Some(time) => backup::parse_time(time).map(Target::Time),
+            Some(time) => inspect::parse_time(time).map(Target::Time),
             None => Ok(self.restore_to_point.map_or(Target::Latest, Target::Point)),
         }
     }

@@ -11,7 +11,6 @@
 mod history;
 mod new_member;
 mod replay;
-mod writes;
 
 use crate::args::{SalvageArgs, VerifyArgs};
 use crate::output::OutputDir;

@@ -49,7 +49,7 @@ pub(super) fn letters(permissions: Permissions) -> String {
 }
 
 /// Formats an ACL entry in command-line syntax.
-pub(super) fn entry(acl: &Acl) -> String {
+pub fn entry(acl: &Acl) -> String {
     format!("{}:{}:{}", acl.id.scheme, acl.id.id, letters(acl.permissions))
 }
 

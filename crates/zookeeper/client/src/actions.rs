@@ -9,7 +9,7 @@ use super::reconfig::{ReconfigRequest, client_config};
 use super::{access, quota, show};
 use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
-use std::io::Read;
+use std::io::{IsTerminal, Read};
 use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, WriteOp};
 use zookeeper_wire::client::ReplyBody;
 use zookeeper_wire::opcode;
@@ -17,43 +17,39 @@ use zookeeper_wire::opcode;
 /// The znode that holds the ensemble configuration.
 pub(super) const CONFIG_PATH: &str = "/zookeeper/config";
 
+/// Runs a command that is not recursive. `input` is the result of [`read_input`].
 pub(super) async fn perform(
     connection: &mut Connection,
     connection_args: &ConnectionArgs,
     action: &ZkSubcommand,
+    input: Bytes,
 ) -> Result<()> {
     match action {
-        ZkSubcommand::Ls { path, recursive: false } => {
+        ZkSubcommand::Ls { path, .. } => {
             let (names, _) = connection.children(path, false).await.map_err(failure_at(path))?;
             print(&show::names(&names, connection_args.json))
         }
-        ZkSubcommand::Ls { path, recursive: true } => {
-            let paths = connection.tree(path).await.map_err(failure_at(path))?;
-            print(&show::names(&paths, connection_args.json))
-        }
         ZkSubcommand::Get { path } => {
             let (data, stat) = connection.data(path, false).await.map_err(failure_at(path))?;
+            // A decoder, or a later set, must get the data without a newline.
+            let is_piped = !connection_args.json && !std::io::stdout().is_terminal();
+            if is_piped && connection_args.local.is_some() {
+                return print(&data.unwrap_or_default());
+            }
             print(&show::data(path, data.as_ref(), &stat, connection_args.json))
         }
         ZkSubcommand::Create(options) => create(connection, connection_args, options).await,
         ZkSubcommand::Set { path, data, version } => {
             let op = WriteOp::SetData {
                 path: path.clone(),
-                data: Some(data_or_stdin(data.as_deref())?),
+                data: Some(data.clone().map_or(input, Bytes::from)),
                 version: *version,
             };
             let stat = connection.set(op).await.map_err(failure_at(path))?;
             print(&show::stat(path, &stat, connection_args.json))
         }
-        ZkSubcommand::Rm { path, recursive: false, version } => {
+        ZkSubcommand::Rm { path, version, .. } => {
             connection.delete(path, *version).await.map_err(failure_at(path))?;
-            print(&show::changed(path, connection_args.json))
-        }
-        ZkSubcommand::Rm { path, recursive: true, .. } => {
-            // Children come after their parents in the list.
-            for path in connection.tree(path).await.map_err(failure_at(path))?.iter().rev() {
-                connection.delete(path, -1).await.map_err(failure_at(path))?;
-            }
             print(&show::changed(path, connection_args.json))
         }
         ZkSubcommand::Stat { path } => {
@@ -64,7 +60,9 @@ pub(super) async fn perform(
         }
         ZkSubcommand::Acl { action } => acl(connection, connection_args, action).await,
         ZkSubcommand::Quota { action } => quotas(connection, connection_args, action).await,
-        ZkSubcommand::Multi { operations } => multi(connection, connection_args, operations).await,
+        ZkSubcommand::Multi { operations } => {
+            multi(connection, connection_args, operations, &input).await
+        }
         ZkSubcommand::Whoami => {
             let identities = connection.who_am_i().await.map_err(failure_at("whoami"))?;
             print(&show::identities(&identities, connection_args.json))
@@ -72,6 +70,7 @@ pub(super) async fn perform(
         ZkSubcommand::Config(options) => config(connection, connection_args, options).await,
         ZkSubcommand::Reconfig(options) => reconfig(connection, connection_args, options).await,
         ZkSubcommand::Watch { .. }
+        | ZkSubcommand::Connections(_)
         | ZkSubcommand::Copy(_)
         | ZkSubcommand::Status { .. }
         | ZkSubcommand::Top(_)
@@ -153,19 +152,10 @@ async fn acl(
             }
             print(&show::acl(path, &acl, &stat, connection_args.json))
         }
-        AclAction::Set { path, acl, recursive, version } => {
+        AclAction::Set { path, acl, version, .. } => {
             let acl: Vec<Acl> = acl.iter().flat_map(|list| list.0.clone()).collect();
-            let paths = if *recursive {
-                connection.tree(path).await.map_err(failure_at(path))?
-            } else {
-                vec![path.clone()]
-            };
-            // Update children first: the new ACL may deny access to them.
-            for path in paths.into_iter().rev() {
-                let op =
-                    WriteOp::SetAcl { path: path.clone(), acl: acl.clone(), version: *version };
-                connection.set(op).await.map_err(failure_at(&path))?;
-            }
+            let op = WriteOp::SetAcl { path: path.clone(), acl, version: *version };
+            connection.set(op).await.map_err(failure_at(path))?;
             print(&show::changed(path, connection_args.json))
         }
     }
@@ -216,11 +206,11 @@ async fn multi(
     connection: &mut Connection,
     connection_args: &ConnectionArgs,
     operations: &[MultiOperation],
+    input: &[u8],
 ) -> Result<()> {
     let mut from_stdin = Vec::new();
     if operations.is_empty() {
-        let bytes = data_or_stdin(None)?;
-        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(input);
         if is_malformed {
             bail!("multi: input is not valid UTF-8; no operations were applied");
         }
@@ -342,12 +332,14 @@ pub(super) fn failure_at(path: &str) -> impl Fn(ClientError) -> anyhow::Error {
     }
 }
 
-fn data_or_stdin(data: Option<&str>) -> Result<Bytes> {
-    if let Some(data) = data {
-        return Ok(Bytes::copy_from_slice(data.as_bytes()));
-    }
+/// Reads standard input if the command needs it.
+pub(super) fn read_input(action: &ZkSubcommand) -> Result<Bytes> {
     let mut input = Vec::new();
-    std::io::stdin().read_to_end(&mut input).context("cannot read standard input")?;
+    if matches!(action, ZkSubcommand::Set { data: None, .. })
+        || matches!(action, ZkSubcommand::Multi { operations } if operations.is_empty())
+    {
+        std::io::stdin().read_to_end(&mut input).context("cannot read standard input")?;
+    }
     Ok(Bytes::from(input))
 }
 

@@ -1,6 +1,7 @@
 //! Requests to a server, each with its matching response type.
 
 use super::connection::{ClientError, Connection};
+use super::walk::{Node, Order, Walk};
 use bytes::Bytes;
 use znodes::{Acl, ClientInfo, ErrorCode, OpResponse, QueryOp, Reconfig, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestBody};
@@ -45,34 +46,28 @@ impl Connection {
         }
     }
 
-    /// Returns the paths of the subtree in pre-order.
-    pub(super) async fn tree(&mut self, path: &str) -> Result<Vec<String>, ClientError> {
-        Ok(self.tree_with_stats(path, false).await?.into_iter().map(|(path, _)| path).collect())
+    /// Returns the nodes of the subtree, parents first. Fails if one cannot be read.
+    pub(super) async fn tree(&mut self, root: &str) -> Result<Vec<(String, Stat)>, ClientError> {
+        let mut nodes = Vec::new();
+        self.walk(root, |node| node.stat.map(|stat| nodes.push((node.path.to_owned(), stat))))
+            .await?;
+        Ok(nodes)
     }
 
-    /// Returns the nodes of the subtree in pre-order, without descendants that are deleted
-    /// meanwhile. With `watch`, sets a child watch on each.
-    pub(super) async fn tree_with_stats(
+    /// Visits the nodes of the subtree, parents first, until `visit` returns an error code.
+    pub(super) async fn walk(
         &mut self,
-        path: &str,
-        watch: bool,
-    ) -> Result<Vec<(String, Stat)>, ClientError> {
-        let mut nodes = Vec::new();
-        let mut pending = vec![path.to_owned()];
-        while let Some(path) = pending.pop() {
-            let (children, stat) = match self.children(&path, watch).await {
-                Err(ClientError::Rejected(code))
-                    if code == ErrorCode::NoNode.number() && !nodes.is_empty() =>
-                {
-                    continue;
-                }
-                result => result?,
-            };
-            let prefix = if path == "/" { "" } else { &path };
-            pending.extend(children.iter().rev().map(|name| format!("{prefix}/{name}")));
-            nodes.push((path, stat));
+        root: &str,
+        mut visit: impl FnMut(Node<'_>) -> Result<(), i32>,
+    ) -> Result<(), ClientError> {
+        let mut walk = Walk::new(&[root], Order::ParentsFirst);
+        while let Some(mut calls) = walk.requests() {
+            walk.on_replies(self.pipeline(&mut calls).await?);
+            while let Some(node) = walk.pop() {
+                visit(node).map_err(ClientError::Rejected)?;
+            }
         }
-        Ok(nodes)
+        Ok(())
     }
 
     pub(super) async fn acl(&mut self, path: &str) -> Result<(Vec<Acl>, Stat), ClientError> {

@@ -1,6 +1,7 @@
 //! A connection to one ZooKeeper server, and a session over it.
 
 use super::encryption::{Transport, ZkTlsArgs};
+use super::local::LocalTree;
 use bytes::{Bytes, BytesMut};
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -74,14 +75,30 @@ pub struct WatchNotification {
 /// A session over one connection. If dropped without [`Connection::close`], the session remains
 /// until it expires.
 pub struct Connection {
-    stream: Stream,
+    link: Link,
     received: BytesMut,
     next_xid: i32,
     timeout: Duration,
+    /// Replaces the session timeout as the time that a request waits for a silent server.
+    request_timeout: Option<Duration>,
     session: Session,
     events: VecDeque<WatchNotification>,
     pending_pings: usize,
     last_zxid: i64,
+}
+
+enum Link {
+    Server(Stream),
+    Local(LocalTree),
+}
+
+impl Link {
+    fn stream(&mut self) -> &mut Stream {
+        match self {
+            Link::Server(stream) => stream,
+            Link::Local(_) => unreachable!("a local tree has only requests and their replies"),
+        }
+    }
 }
 
 impl Connection {
@@ -131,14 +148,9 @@ impl Connection {
             |error: std::io::Error| ClientError::Connection(format!("{address}: {error}"));
         let stream = transport.connect(address).await.map_err(connection_error)?;
         let mut connection = Connection {
-            stream,
-            received: BytesMut::new(),
-            next_xid: 1,
-            timeout: session_timeout,
             session: session.clone(),
-            events: VecDeque::new(),
-            pending_pings: 0,
             last_zxid,
+            ..Connection::new(Link::Server(stream), session_timeout)
         };
         let request = ConnectRequest {
             protocol_version: 0,
@@ -151,7 +163,7 @@ impl Connection {
         let mut out = BytesMut::new();
         request.encode(&mut out);
         connection.send(&out).await?;
-        let hint = if connection.stream.is_secure() {
+        let hint = if connection.link.stream().is_secure() {
             ""
         } else {
             " (the server is not ready, or this port requires TLS)"
@@ -174,6 +186,25 @@ impl Connection {
         Ok(connection)
     }
 
+    /// A connection whose requests `tree` serves. It cannot wait for events.
+    pub(crate) fn local(tree: LocalTree) -> Connection {
+        Connection::new(Link::Local(tree), Duration::MAX)
+    }
+
+    fn new(link: Link, timeout: Duration) -> Connection {
+        Connection {
+            link,
+            received: BytesMut::new(),
+            next_xid: 1,
+            timeout,
+            request_timeout: None,
+            session: Session::default(),
+            events: VecDeque::new(),
+            pending_pings: 0,
+            last_zxid: 0,
+        }
+    }
+
     /// Returns the session credentials.
     pub fn session(&self) -> Session {
         self.session.clone()
@@ -182,6 +213,10 @@ impl Connection {
     /// The session timeout that the server granted.
     pub fn session_timeout(&self) -> Duration {
         self.timeout
+    }
+
+    pub(crate) fn set_request_timeout(&mut self, timeout: Duration) {
+        self.request_timeout = Some(timeout);
     }
 
     /// Sends a write request and waits for the reply.
@@ -211,6 +246,10 @@ impl Connection {
         &mut self,
         calls: &mut [RequestWithHeader],
     ) -> Result<Vec<Result<ReplyBody, i32>>, ClientError> {
+        if let Link::Local(tree) = &self.link {
+            return Ok(calls.iter().map(|call| tree.serve(&call.request)).collect());
+        }
+
         let mut unsent = BytesMut::new();
         for call in &mut *calls {
             call.xid = self.xid();
@@ -270,14 +309,14 @@ impl Connection {
 
     /// Returns the underlying stream and its unconsumed input.
     pub fn raw(&mut self) -> (&mut Stream, &mut BytesMut) {
-        (&mut self.stream, &mut self.received)
+        (self.link.stream(), &mut self.received)
     }
 
     /// Sends pre-encoded bytes.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
         let connection_error = |error: std::io::Error| ClientError::Connection(error.to_string());
-        self.stream.write_all(bytes).await.map_err(connection_error)?;
-        self.stream.flush().await.map_err(connection_error)
+        self.link.stream().write_all(bytes).await.map_err(connection_error)?;
+        self.link.stream().flush().await.map_err(connection_error)
     }
 
     /// Reads the next complete frame. This method is cancel safe.
@@ -302,7 +341,7 @@ impl Connection {
 
     /// Waits for more bytes.
     pub async fn receive(&mut self) -> Result<(), ClientError> {
-        match self.stream.read_buf(&mut self.received).await {
+        match self.link.stream().read_buf(&mut self.received).await {
             Ok(0) => Err(ClientError::Connection(CLOSED.to_owned())),
             Ok(_) => Ok(()),
             Err(error) => Err(ClientError::Connection(error.to_string())),
@@ -324,7 +363,7 @@ impl Connection {
     /// consumed.
     async fn exchange(&mut self, unsent: &mut BytesMut) -> Result<(), ClientError> {
         self.received.reserve(READ_BYTES);
-        let (mut reader, mut writer) = tokio::io::split(&mut self.stream);
+        let (mut reader, mut writer) = tokio::io::split(self.link.stream());
         let write = async {
             if unsent.is_empty() {
                 // TLS may still buffer data that did not fit in the socket.
@@ -342,9 +381,13 @@ impl Connection {
                 written = write => written.map_err(|error| error.to_string()),
             }
         };
-        match tokio::time::timeout(self.timeout, exchanged).await {
+        let timeout = self.request_timeout.unwrap_or(self.timeout);
+        match tokio::time::timeout(timeout, exchanged).await {
             Ok(result) => result.map(|_| ()).map_err(ClientError::Connection),
-            Err(_) => Err(ClientError::Connection(UNRESPONSIVE.to_owned())),
+            Err(_) => Err(ClientError::Connection(format!(
+                "no response within {} s",
+                timeout.as_secs_f64()
+            ))),
         }
     }
 

@@ -1,4 +1,5 @@
-//! `quorate zk copy`: copies a subtree to another ensemble while both are serving.
+//! `quorate zk copy`: copies a subtree to another ensemble while both are serving. A file on either
+//! side is a [`LocalTree`].
 //!
 //! ```text
 //!   check      existing target nodes must match the source, unless --overwrite is set
@@ -11,6 +12,7 @@
 mod compare;
 mod counters;
 mod options;
+mod place;
 mod progress;
 mod quotas;
 mod walk;
@@ -21,13 +23,17 @@ pub use counters::sequence_counter;
 pub(crate) use options::CopyArgs;
 
 use super::actions::{self, print};
+use super::local::LocalTree;
 use super::options::ConnectionArgs;
 use super::tree::TreeClient;
 use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
+use cli::scratch::ScratchDir;
 use cli::signals::Signals;
+use place::Place;
 use progress::CopyProgress;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use znodes::{CreateMode, ErrorCode, OpResponse, QueryOp};
@@ -89,20 +95,28 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
     if !connection_args.servers.is_empty() {
         bail!("copy does not accept --servers: specify the servers in FROM and TO");
     }
-    let overlaps = options.from.overlaps(&options.to);
-    let into_itself = || {
-        Err(anyhow!(
-            "{} and {} overlap: a tree cannot be copied into itself",
-            options.from,
-            options.to
-        ))
-    };
-    if overlaps && options.from.shares_server(&options.to) {
+    let from = options.from.connect_string(&options.to);
+    let to = options.to.connect_string(&options.from);
+    let has_file = options.from.file().is_some() || options.to.file().is_some();
+    let overlaps = !has_file && from.overlaps(&to);
+    let into_itself =
+        || Err(anyhow!("{from} and {to} overlap: a tree cannot be copied into itself"));
+    if overlaps && from.shares_server(&to) {
         return into_itself();
     }
-    let [source_args, target_args] = options.connection_args(connection_args)?;
-    let source = TreeClient::open(&options.from, &source_args).await?;
-    let target = TreeClient::open(&options.to, &target_args).await?;
+
+    let export = options.to.file().map(|file| Export::begin(file, options)).transpose()?;
+    let [source_args, mut target_args] = options.connection_args(connection_args)?;
+    target_args.local = export.as_ref().map(|export| export.tree.clone());
+    let source = TreeClient::open(&from, &source_args).await?;
+    let target = TreeClient::open(&to, &target_args).await.map_err(|error| {
+        let is_bare = !options.to.to_string().contains([',', '/']);
+        if is_bare {
+            anyhow!("{error:#}\nto export to a file, begin its name with ./")
+        } else {
+            error
+        }
+    })?;
     let mut copier = Copier {
         source,
         target,
@@ -141,8 +155,33 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
     }
     copier.source.close().await;
     copier.target.close().await;
+    // An incomplete export must not look like a backup.
+    match (export, copier.progress.failed()) {
+        (Some(export), Err(error)) => bail!("{} was not written: {error}", export.file.display()),
+        (Some(export), Ok(())) if !options.dry_run => {
+            crate::snapshot::publish(&mut export.tree.lock(), export.scratch, &export.file)?
+        }
+        _ => {}
+    }
     print(&copier.progress.summary(options.dry_run))?;
     copier.progress.failed()
+}
+
+/// A tree that becomes a snapshot file once it is complete.
+struct Export {
+    tree: LocalTree,
+    file: PathBuf,
+    scratch: ScratchDir,
+}
+
+impl Export {
+    fn begin(name: &str, options: &CopyArgs) -> Result<Export> {
+        let file = PathBuf::from(name);
+        if file.symlink_metadata().is_ok() && !options.overwrite {
+            bail!("{name} exists; choose another name, or replace it with --overwrite");
+        }
+        Ok(Export { tree: LocalTree::writable(), scratch: ScratchDir::beside(&file)?, file })
+    }
 }
 
 impl Copier {
@@ -152,7 +191,14 @@ impl Copier {
         let found = self.source.connection().await?.exists(&root, false).await;
         match found.map_err(actions::failure_at(&root))? {
             Some(_) => Ok(()),
-            None => Err(anyhow!("{}: node {root} does not exist", options.from.servers.join(","))),
+            None => Err(match &options.from {
+                Place::Ensemble(from) => {
+                    anyhow!("{}: node {root} does not exist", from.servers.join(","))
+                }
+                Place::File { name, .. } => {
+                    anyhow!("{name}: node {root} does not exist; name a subtree as {name}#/PATH")
+                }
+            }),
         }
     }
 

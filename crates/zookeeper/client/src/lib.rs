@@ -12,11 +12,14 @@ mod batch;
 mod calls;
 mod connect_string;
 mod connection;
+mod connections;
 mod copy;
 mod encryption;
+mod local;
 mod options;
 mod quota;
 mod reconfig;
+mod recursive;
 mod sasl;
 mod script;
 mod security;
@@ -27,18 +30,20 @@ mod top;
 mod tree;
 mod user;
 mod variables;
+mod walk;
 mod watch;
 mod writes;
 
 pub use encryption::ZkTlsArgs;
 
-pub use access::hides_hashes;
+pub use access::{entry as acl_entry, hides_hashes};
 pub use batch::BatchClient;
 pub use connection::{ClientError, Connection, Session};
 pub use copy::{is_ephemeral, sequence_counter};
+pub use local::OpenSource;
 pub use options::{ConnectionArgs, ZkSubcommand};
 pub use script::run as run_script;
-pub use snapshot::create_data_dir;
+pub use snapshot::{create_data_dir, read_snapshot};
 pub use status::{srvr, status_if_zookeeper};
 pub use tree::{ServerReply, TreeRequestError};
 pub use user::ZkUserArgs;
@@ -48,6 +53,8 @@ use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, select_dev};
 use connection::ConnectError;
+use local::LocalTree;
+use options::{AclAction, ConfigArgs, QuotaAction};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -58,20 +65,50 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Runs a subcommand and prints any error to stderr.
-pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode {
+pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand, open: OpenSource) -> ExitCode {
+    match resolve(connection_args, action, open) {
+        Ok(connection_args) => run_resolved(&connection_args, action),
+        Err(error) => report_failure(action, &error),
+    }
+}
+
+/// Loads the command's source, or else applies the environment variables.
+fn resolve(
+    args: &ConnectionArgs,
+    action: &ZkSubcommand,
+    open: OpenSource,
+) -> Result<ConnectionArgs> {
     use snapshot::SnapshotAction::{Restore, Status};
     // The variables describe one ensemble, whose credentials must not reach the other side of a
     // copy.
-    if matches!(
-        action,
-        ZkSubcommand::Copy(_)
-            | ZkSubcommand::Snapshot { action: Status { .. } | Restore { data_dir: Some(_), .. } }
-    ) {
-        return run_resolved(connection_args, action);
+    if let ZkSubcommand::Copy(options) = action {
+        return Ok(ConnectionArgs { local: options.open_source(args, open)?, ..args.clone() });
     }
-    match connection_args.with_variables() {
-        Ok(connection_args) => run_resolved(&connection_args, action),
-        Err(error) => report_failure(action, &error),
+
+    match (action, args.source.name()?) {
+        (
+            ZkSubcommand::Snapshot { action: Status { .. } | Restore { data_dir: Some(_), .. } },
+            None,
+        ) => Ok(args.clone()),
+        (_, None) => args.with_variables(),
+        _ if !args.servers.is_empty() => {
+            bail!("--source needs no ensemble; remove --servers, or --source")
+        }
+        (
+            ZkSubcommand::Get { .. }
+            | ZkSubcommand::Ls { .. }
+            | ZkSubcommand::Stat { .. }
+            | ZkSubcommand::Top(_)
+            | ZkSubcommand::Acl { action: AclAction::Get { .. } }
+            | ZkSubcommand::Quota { action: QuotaAction::List { .. } }
+            | ZkSubcommand::Config(ConfigArgs { watch: false, .. }),
+            Some(name),
+        ) => Ok(ConnectionArgs {
+            servers: vec![name.to_owned()],
+            local: Some(LocalTree::read_only(open(&args.source)?)),
+            ..args.clone()
+        }),
+        _ => bail!("--source works only with get, ls, stat, top, acl get, quota list and config"),
     }
 }
 
@@ -110,28 +147,22 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
     if let ZkSubcommand::Top(options) = action {
         return top::run(connection_args, options).await;
     }
+    if let ZkSubcommand::Connections(options) = action {
+        return connections::run(connection_args, options).await;
+    }
     if let ZkSubcommand::Snapshot { action } = action {
         return snapshot::run(connection_args, action).await;
     }
     if let ZkSubcommand::Watch { path, recursive } = action {
         return watch::watch(connection_args, path, *recursive).await;
     }
+    // A slow pipe must not let the session expire.
+    let input = actions::read_input(action)?;
     let mut connection = connect(connection_args).await?;
-    if matches!(action, ZkSubcommand::Config(options) if options.watch) {
-        // A watch has no timeout.
-        actions::perform(&mut connection, connection_args, action).await?;
-    } else {
-        let timeout = connection_args.request_timeout();
-        match tokio::time::timeout(
-            timeout,
-            actions::perform(&mut connection, connection_args, action),
-        )
-        .await
-        {
-            Ok(result) => result?,
-            Err(_) => bail!("no response within {} s", timeout.as_secs_f64()),
-        }
+    if recursive::is_recursive(action) {
+        return recursive::run(connection, connection_args, action).await;
     }
+    actions::perform(&mut connection, connection_args, action, input).await?;
     connection.close().await;
     Ok(())
 }
@@ -159,8 +190,14 @@ async fn connect_after(
     session: &Session,
     last_zxid: i64,
 ) -> Result<Connection, ConnectError> {
+    if let Some(tree) = &connection_args.local {
+        return Ok(Connection::local(tree.clone()));
+    }
+
     let servers = servers(connection_args);
-    let deadline = Instant::now() + connection_args.request_timeout();
+    let request_timeout = connection_args.request_timeout();
+    let total_timeout = connection_args.reconnect_timeout.unwrap_or(request_timeout);
+    let deadline = Instant::now() + total_timeout;
     let culprits = if matches!(connection_args.security.sasl, Some(sasl::Sasl::Kerberos(_))) {
         " from the server or the KDC"
     } else {
@@ -172,8 +209,8 @@ async fn connect_after(
         let mut auth_error = None;
         for (server, untried) in servers.iter().zip((0..servers.len() as u32).rev()) {
             // Split the remaining time, so that an unresponsive server cannot use it all.
-            let attempt_timeout =
-                deadline.saturating_duration_since(Instant::now()) / (untried + 1);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let attempt_timeout = remaining.min(request_timeout) / (untried + 1);
             match tokio::time::timeout(
                 attempt_timeout,
                 open(server, connection_args, session_timeout, session, last_zxid),
@@ -195,7 +232,7 @@ async fn connect_after(
             return Err(ConnectError::AuthFailed(reason));
         }
         if Instant::now() + RETRY_DELAY >= deadline {
-            let timeout_secs = connection_args.request_timeout().as_secs_f64();
+            let timeout_secs = total_timeout.as_secs_f64();
             return Err(ConnectError::Unavailable(format!(
                 "no server available within {timeout_secs} s; last error: {last_error}"
             )));
@@ -220,6 +257,7 @@ async fn open(
         last_zxid,
     )
     .await?;
+    connection.set_request_timeout(connection_args.request_timeout());
     if let Some(sasl) = &connection_args.security.sasl {
         sasl.authenticate(&mut connection, server).await?;
     }

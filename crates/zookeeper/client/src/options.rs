@@ -9,11 +9,13 @@ pub(crate) use subcommands::{
 use super::connect_string::server;
 use super::copy::CopyArgs;
 use super::encryption::ZkTlsArgs;
+use super::local::LocalTree;
 use super::security::{Security, SecurityArgs};
 use super::user::ZkUserArgs;
 use super::variables;
 use anyhow::{Context, Result, anyhow};
 use clap::{Arg, ArgMatches, Args, Command, Subcommand};
+use cli::source::SourceArgs;
 use std::time::Duration;
 
 /// Connection and output options.
@@ -37,9 +39,15 @@ pub struct ConnectionArgs {
     /// Print JSON
     #[arg(long, global = true)]
     pub json: bool,
-    /// Timeout in seconds [default: 8; for status, 2 per query]
+    /// Whether the command line has `-w simple`.
+    #[arg(skip)]
+    pub(crate) is_simple: bool,
+    /// Timeout for each request [default: 8; for status, 2 per query]
     #[arg(long, alias = "command-timeout", value_name = "SECONDS", value_parser = cli::units::seconds, global = true)]
     pub timeout: Option<Duration>,
+    /// Replaces the request timeout as the time for finding an available server.
+    #[arg(skip)]
+    pub(crate) reconnect_timeout: Option<Duration>,
     #[command(flatten)]
     pub encryption: ZkTlsArgs,
     #[command(flatten)]
@@ -47,6 +55,11 @@ pub struct ConnectionArgs {
     /// Loaded from the options above before the first connection.
     #[arg(skip)]
     pub(crate) security: Security,
+    #[command(flatten)]
+    pub(crate) source: SourceArgs,
+    /// The tree that stands for the servers.
+    #[arg(skip)]
+    pub(crate) local: Option<LocalTree>,
 }
 
 const WRITE_OUT: &str = "write-out";
@@ -77,6 +90,7 @@ impl ConnectionArgs {
         let levels = std::iter::successors(Some(matches), |matches| Some(matches.subcommand()?.1));
         let format =
             levels.filter_map(|matches| matches.get_one::<String>(WRITE_OUT).cloned()).last();
+        self.is_simple = format.as_deref() == Some("simple");
         self.json |=
             format.or_else(|| variables::get("WRITE_OUT")).is_some_and(|format| format == "json");
     }
@@ -164,9 +178,13 @@ pub enum ZkSubcommand {
         /// Node path
         #[arg(value_parser = path)]
         path: String,
-        /// Also delete all descendants
+        /// Also delete all descendants. Deletes nothing if one of them cannot be read
         #[arg(short, long, conflicts_with = "version")]
         recursive: bool,
+        /// With -r, print the paths instead of deleting them. The permission to delete is not
+        /// checked
+        #[arg(long, requires = "recursive", conflicts_with = "version")]
+        dry_run: bool,
         /// Fail unless the node has this data version
         #[arg(short, long, default_value_t = -1, hide_default_value = true, allow_negative_numbers = true)]
         version: i32,
@@ -209,7 +227,7 @@ pub enum ZkSubcommand {
     Config(ConfigArgs),
     /// Change the ensemble membership (requires reconfigEnabled=true)
     Reconfig(ReconfigArgs),
-    /// Copy a subtree to another ensemble while both are running
+    /// Copy a subtree between running ensembles, or export it to a file or import it
     Copy(Box<CopyArgs>),
     /// Save, verify and restore snapshots
     Snapshot {
@@ -221,6 +239,9 @@ pub enum ZkSubcommand {
         #[arg(long, help = health::CHECK_HELP)]
         check: bool,
     },
+    /// List the client connections of all servers, those with the most watchers and ephemeral
+    /// nodes first
+    Connections(usage::connections::ConnectionsArgs<usage::connections::Action>),
     /// Show which subtrees take the space, and which clients and paths make the load
     Top(usage::TopArgs),
 }

@@ -47,7 +47,7 @@ pub(super) async fn set(
     }
     let quota_path = format!("{QUOTA_ROOT}{path}");
     // Reject nested quotas, because only the innermost would apply.
-    for descendant in if_exists(connection.tree(&quota_path).await)?.unwrap_or_default() {
+    for (descendant, _) in if_exists(connection.tree(&quota_path).await)?.unwrap_or_default() {
         let other = limits_target(&descendant).filter(|other| *other != path);
         if let Some(other) = other {
             return Err(Failure::Message(format!("{path} has a child {other} which has a quota")));
@@ -115,7 +115,7 @@ pub(super) async fn all(
     let nodes =
         if_exists(connection.tree(&format!("{QUOTA_ROOT}{}", path.trim_end_matches('/'))).await)?;
     let nodes = nodes.unwrap_or_default();
-    Ok(nodes.iter().filter_map(|node| limits_target(node)).map(str::to_owned).collect())
+    Ok(nodes.iter().filter_map(|(node, _)| limits_target(node)).map(str::to_owned).collect())
 }
 
 /// Replaces all limits, creating the quota if needed.

@@ -14,6 +14,7 @@ mod environment;
 mod interactive;
 mod perform;
 mod quotas;
+mod recursive;
 mod show;
 mod watches;
 

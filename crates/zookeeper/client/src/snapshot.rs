@@ -4,6 +4,7 @@ mod transfer;
 
 use crate::ConnectionArgs;
 use anyhow::{Result, anyhow, bail};
+use bytes::Bytes;
 use clap::Subcommand;
 use cli::progress::{Progress, with_progress};
 use cli::scratch::ScratchDir;
@@ -140,23 +141,36 @@ fn write(tree: &mut Tree, scratch: &ScratchDir) -> Result<PathBuf> {
         .map_err(anyhow::Error::msg)
 }
 
-/// Reads a file and verifies its checksums. Its zxid is the highest that it mentions.
+/// Replaces `file` with a snapshot of `tree`.
+pub(crate) fn publish(tree: &mut Tree, scratch: ScratchDir, file: &Path) -> Result<()> {
+    let written = write(tree, &scratch)?;
+    scratch.publish(&written, file)
+}
+
+/// Reads a file of any name. Its zxid is the highest that it mentions.
 fn load(file: &Path) -> Result<Tree> {
+    let mut tree = read_snapshot(file, Settings::default(), Position::ZERO)?;
+    tree.rebase(tree.max_zxid(), &tree.config_node());
+    Ok(tree)
+}
+
+/// Reads a file as the state at `position`, and verifies its checksums.
+pub fn read_snapshot(file: &Path, settings: Settings, position: Position) -> Result<Tree> {
     let mut reader = SnapshotReader::open_file(file).map_err(anyhow::Error::msg)?;
     let mut failure = None;
     let mut chunks =
         std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?)
             .fuse();
-    let tree = Tree::restore_with(Settings::default(), &mut chunks);
+    // The first chunk is the zxid, which the reader does not know.
+    let zxid = chunks.next().map(|_| Bytes::copy_from_slice(&position.zxid().to_be_bytes()));
+    let tree = Tree::restore_with(settings, &mut zxid.into_iter().chain(&mut chunks));
     chunks.for_each(drop);
     if let Some(error) = failure {
         bail!("{error}; use another snapshot");
     }
-    let mut tree = tree.map_err(|error| {
+    tree.map_err(|error| {
         anyhow!("{} is inconsistent: {error}; use another snapshot", file.display())
-    })?;
-    tree.rebase(tree.max_zxid(), &tree.config_node());
-    Ok(tree)
+    })
 }
 
 fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Value) {

@@ -7,12 +7,13 @@ mod survey;
 pub(crate) use probe::probe_all;
 pub(crate) use survey::Survey;
 
+use super::connection::{ConnectError, Session};
 use super::encryption::{Transport, ZkTlsArgs};
 use super::options::{ConnectionArgs, ZkSubcommand};
 use anyhow::{Result, anyhow};
 use cli::table::Table;
 use health::{Contact, Verdict};
-use probe::exchange;
+use probe::{Probe, exchange, time_limit};
 use serde_json::{Value, json};
 use std::io;
 use std::process::ExitCode;
@@ -40,6 +41,7 @@ pub fn status_if_zookeeper(
     tls_files: [Option<String>; 3],
     timeout: Option<Duration>,
     json: bool,
+    is_simple: bool,
     check: bool,
 ) -> Option<ExitCode> {
     let first = endpoints.first()?;
@@ -49,8 +51,14 @@ pub fn status_if_zookeeper(
     let address =
         |url: &String| url.trim_start_matches("http://").trim_start_matches("https://").to_owned();
     let servers = endpoints.iter().filter(|url| !url.starts_with("unix")).map(address).collect();
-    let mut args =
-        ConnectionArgs { servers, json, timeout, encryption, ..ConnectionArgs::default() };
+    let mut args = ConnectionArgs {
+        servers,
+        json,
+        is_simple,
+        timeout,
+        encryption,
+        ..ConnectionArgs::default()
+    };
     args.security.transport = args.encryption.transport().ok()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
     let probes = runtime.block_on(probe_all(&args.servers, &args));
@@ -66,6 +74,7 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
     let connection_args = &connection_args.load()?;
     let servers = super::servers(connection_args);
     let probes = probe_all(&servers, connection_args).await;
+    check_credentials(&probes, connection_args).await?;
     let mut survey = Survey::run(&probes, connection_args).await;
     if let Some(survey) = &mut survey {
         crate::top::name_dominants(survey, connection_args).await;
@@ -75,14 +84,22 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
     if connection_args.json {
         print!("{}", format_json(&responses, verdict.as_ref()));
     } else {
+        let verdict = verdict.as_ref().filter(|_| !connection_args.is_simple);
         print!(
             "{}{}",
             format_table(&responses, |index| probes[index].condition()),
-            verdict.as_ref().map(|verdict| format!("\n{}", verdict.text())).unwrap_or_default()
+            verdict.map(|verdict| format!("\n{}", verdict.text())).unwrap_or_default()
         );
     }
     if check && let Some(verdict) = verdict {
-        return Ok(verdict.exit_code().into());
+        let mut code = verdict.exit_code();
+        for probe in probes.iter().filter(|probe| probe.contact != Contact::Responded) {
+            code = code.max(1);
+            if let Err(error) = &probe.srvr {
+                eprintln!("quorate zk: {}: {error:#}", probe.address);
+            }
+        }
+        return Ok(code.into());
     }
     let failures: Vec<String> = responses
         .iter()
@@ -108,6 +125,31 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
             failures.join("\n  ")
         )),
     }
+}
+
+/// Fails if credentials were given, and the servers reject them. `srvr` itself needs no session.
+async fn check_credentials(probes: &[Probe], args: &ConnectionArgs) -> Result<()> {
+    // The digest scheme accepts every password.
+    if args.security.sasl.is_none() && args.auth.is_empty() {
+        return Ok(());
+    }
+    let mut outcome = Ok(());
+    for Probe { address, .. } in probes.iter().filter(|probe| probe.srvr.is_ok()) {
+        let session = Session::default();
+        let open = crate::open(address, args, crate::SESSION_TIMEOUT, &session, 0);
+        match tokio::time::timeout(time_limit(args), open).await {
+            Ok(Ok(connection)) => {
+                let _ = tokio::time::timeout(time_limit(args), connection.close()).await;
+                return Ok(());
+            }
+            Ok(Err(ConnectError::AuthFailed(reason))) => {
+                outcome = Err(anyhow!("{address}: {reason}"))
+            }
+            // The verdict explains why a server grants no session.
+            _ => {}
+        }
+    }
+    outcome
 }
 
 /// Queries one server without TLS.

@@ -2,18 +2,23 @@
 //!
 //! Both open a session on each server, so that every authentication scheme works.
 
+use crate::local::LocalTree;
 use crate::status::{Survey, probe_all};
 use crate::{ClientError, Connection, ConnectionArgs, SESSION_TIMEOUT, Session, show};
 use anyhow::{Result, anyhow, bail};
 use std::time::Duration;
 use tokio::time::timeout;
-use usage::{ClusterReport, KeySyntax, NOT_AUTHORIZED, Query, TopArgs, VIRTUAL_NODE};
+use usage::{ClusterReport, KeySyntax, NOT_AUTHORIZED, Query, Space, TopArgs, VIRTUAL_NODE};
 use znodes::ErrorCode;
 
 /// Default timeout for opening or closing a session, and for a name in the verdict.
-const STEP_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()> {
+    if let Some(tree) = &args.local {
+        return measure_source(tree, args, &top_args.for_source()?).await;
+    }
+
     let mut report = ClusterReport::new(top_args, KeySyntax::Paths)?;
     let given = crate::servers(args);
     let mut addresses = given.clone();
@@ -48,6 +53,27 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()>
     Ok(report.print(args.json)?)
 }
 
+async fn measure_source(tree: &LocalTree, args: &ConnectionArgs, top_args: &TopArgs) -> Result<()> {
+    let measure = async |query: &Query| {
+        let path = String::from_utf8_lossy(&query.prefix);
+        let path = path.strip_suffix('/').unwrap_or(&path);
+        if !path.is_empty() && tree.lock().stat(path).is_none() {
+            bail!("{path}: {}", show::error(ErrorCode::NoNode.number()));
+        }
+
+        let mut cursor = tree.lock().space_cursor(path);
+        Ok(usage::measure(KeySyntax::Paths, query, |add| {
+            let mut visit =
+                |path: &str, bytes| add(path.as_bytes(), Space::of_revision(bytes, true));
+            cursor.step(usize::MAX, &mut visit)
+        }))
+    };
+
+    let mut report = ClusterReport::new(top_args, KeySyntax::Paths)?;
+    report.add(args.servers.join(","), Duration::MAX, measure).await;
+    Ok(report.print(args.json)?)
+}
+
 /// Adds the names that the caller may see. On any failure, the facts stay anonymous.
 pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
     let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
@@ -69,7 +95,7 @@ pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
     }
 }
 
-async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection> {
+pub(crate) async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection> {
     let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
     let opened =
         timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;

@@ -13,12 +13,11 @@ use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
 use zookeeper_wire::opcode;
 
 /// Timeout for reconnecting. It must cover an election, which takes several seconds.
-const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
-/// A server that is silent for this long is considered lost. It may have a thousand requests
-/// queued.
+pub(crate) const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Also the default request timeout of a copy, which may have a thousand large requests queued.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of consecutive connection losses after which the request is assumed to cause them.
-const CONNECTION_LOSSES_MAX: usize = 3;
+pub(crate) const CONNECTION_LOSSES_MAX: usize = 3;
 
 /// A request failure.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -44,6 +43,30 @@ impl TreeRequestError {
 
 pub type ServerReply = Result<ReplyBody, TreeRequestError>;
 
+/// A client that can replace a lost connection.
+pub(crate) trait Reconnect {
+    /// Returns the connection. If there is none, waits for an available server.
+    async fn current_or_new(&mut self) -> Result<&mut Connection>;
+    /// Drops the connection.
+    fn abandon(&mut self);
+}
+
+/// Pipelines the requests once. The outer error means that no server is available, and the inner
+/// one that the connection was lost.
+pub(crate) async fn try_pipeline(
+    client: &mut impl Reconnect,
+    calls: &mut [RequestWithHeader],
+) -> Result<Result<Vec<Result<ReplyBody, i32>>, String>> {
+    let reason = match client.current_or_new().await?.pipeline(calls).await {
+        Ok(replies) if !replies.iter().any(is_session_lost) => return Ok(Ok(replies)),
+        Ok(_) => "the session ended".to_owned(),
+        Err(ClientError::Connection(reason)) => reason,
+        Err(ClientError::Rejected(code)) => show::error(code),
+    };
+    client.abandon();
+    Ok(Err(reason))
+}
+
 pub(super) struct TreeClient {
     connect_string: ConnectString,
     connection_args: ConnectionArgs,
@@ -68,10 +91,27 @@ impl TreeClient {
             last_zxid: 0,
             connection_count: 0,
         };
-        tree.connection().await?;
-        tree.connection_args.timeout =
-            Some(tree.connection_args.request_timeout().max(RECONNECT_TIMEOUT));
+        let timeout = tree.connection_args.timeout.unwrap_or(SESSION_TIMEOUT);
+        tree.connection().await?.set_request_timeout(timeout);
+        tree.connection_args.timeout = Some(timeout);
+        tree.connection_args.reconnect_timeout = Some(timeout.max(RECONNECT_TIMEOUT));
         Ok(tree)
+    }
+
+    /// Continues on a connection that was opened with `connection_args`.
+    pub(super) fn adopt(connection: Connection, connection_args: &ConnectionArgs) -> TreeClient {
+        let servers = super::servers(connection_args);
+        TreeClient {
+            connect_string: ConnectString { servers: servers.clone(), chroot: String::new() },
+            connection_args: ConnectionArgs {
+                servers,
+                reconnect_timeout: connection_args.timeout.or(Some(RECONNECT_TIMEOUT)),
+                ..connection_args.clone()
+            },
+            connection: Some(connection),
+            last_zxid: 0,
+            connection_count: 1,
+        }
     }
 
     pub(super) fn chroot(&self) -> &str {
@@ -110,7 +150,9 @@ impl TreeClient {
 
     /// Drops the connection, abandoning any pending replies.
     pub(super) fn disconnect(&mut self) {
-        self.connection = None;
+        if let Some(connection) = self.connection.take() {
+            self.last_zxid = self.last_zxid.max(connection.last_zxid());
+        }
     }
 
     pub(super) async fn close(self) {
@@ -150,21 +192,15 @@ impl TreeClient {
     ) -> Result<Result<Vec<ServerReply>, TreeRequestError>> {
         let mut last_error = String::new();
         for _ in 0..attempts {
-            let connection = self.connection().await?;
-            match connection.pipeline(calls).await {
-                Ok(replies) if !replies.iter().any(is_session_lost) => {
-                    let last_zxid = connection.last_zxid();
-                    self.last_zxid = self.last_zxid.max(last_zxid);
+            match try_pipeline(self, calls).await? {
+                Ok(replies) => {
                     return Ok(Ok(replies
                         .into_iter()
                         .map(|reply| reply.map_err(TreeRequestError::Code))
                         .collect()));
                 }
-                Ok(_) => "the session ended".clone_into(&mut last_error),
-                Err(ClientError::Connection(reason)) => last_error = reason,
-                Err(ClientError::Rejected(code)) => last_error = show::error(code),
+                Err(reason) => last_error = reason,
             }
-            self.disconnect();
         }
         Ok(Err(TreeRequestError::ConnectionLost(last_error)))
     }
@@ -225,6 +261,16 @@ impl TreeClient {
                 None
             }
         }
+    }
+}
+
+impl Reconnect for TreeClient {
+    async fn current_or_new(&mut self) -> Result<&mut Connection> {
+        self.connection().await
+    }
+
+    fn abandon(&mut self) {
+        self.disconnect();
     }
 }
 

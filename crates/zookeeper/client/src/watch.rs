@@ -6,15 +6,12 @@
 use super::actions::{failure_at, print};
 use super::connection::{ClientError, ConnectError, Connection, Session};
 use super::options::ConnectionArgs;
+use super::walk::Node;
 use super::{SESSION_TIMEOUT, connect, connect_after, show};
 use anyhow::{Result, bail};
-use std::collections::VecDeque;
-use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
-use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
+use znodes::{AddMode, Stat, WatchEventKind};
+use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::opcode;
-
-/// Maximum number of nodes per batch of requests.
-const BATCH_NODES_MAX: usize = 1000;
 
 pub(super) async fn watch(
     connection_args: &ConnectionArgs,
@@ -149,35 +146,16 @@ async fn missed_events(
     recursive: bool,
     gap: &UnwatchedZxidRange,
 ) -> Result<Vec<(WatchEventKind, String)>, ClientError> {
-    let mut changes = Vec::new();
-    let mut queue = VecDeque::from([(root.to_owned(), stat)]);
-    let mut names: Vec<String> = Vec::new();
-    while let Some((path, stat)) = queue.pop_front() {
-        changes.extend(changes_of(&path, &stat, gap));
-        if recursive && stat.num_children > 0 {
-            let prefix = if path == "/" { "" } else { &path };
-            names.extend(
-                connection
-                    .children(&path, false)
-                    .await?
-                    .0
-                    .iter()
-                    .map(|name| format!("{prefix}/{name}")),
-            );
-        }
-        while queue.is_empty() && !names.is_empty() {
-            let batch = names.split_off(names.len().saturating_sub(BATCH_NODES_MAX));
-            let exists_request = |path: &String| {
-                RequestWithHeader::read(0, QueryOp::Exists { path: path.clone() }, false)
-            };
-            let replies = connection
-                .pipeline(&mut batch.iter().map(exists_request).collect::<Vec<_>>())
-                .await?;
-            queue.extend(batch.into_iter().zip(replies).filter_map(|(path, reply)| match reply {
-                Ok(ReplyBody::Response(OpResponse::Stat(stat))) => Some((path, stat)),
-                _ => None,
-            }));
-        }
+    let mut changes = changes_of(root, &stat, gap);
+    if recursive {
+        // A watch reports no node that the client cannot read.
+        let visit = |node: Node<'_>| {
+            if let (Ok(stat), false) = (node.stat, node.is_root) {
+                changes.extend(changes_of(node.path, &stat, gap));
+            }
+            Ok(())
+        };
+        connection.walk(root, visit).await?;
     }
     Ok(changes)
 }

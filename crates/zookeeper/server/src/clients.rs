@@ -466,7 +466,9 @@ impl Clients {
             self.sockets.borrow_mut().insert(id, writer.clone());
             if let Some(certificate) = certificate {
                 let subject = certificate.subject();
-                self.certificates.borrow_mut().insert(id, Certificate::new(&subject));
+                let listed =
+                    Certificate::new(&subject, &certificate.issuer(), certificate.expires());
+                self.certificates.borrow_mut().insert(id, listed);
                 self.connections.borrow_mut().authenticate_x509(id, subject);
             }
         }

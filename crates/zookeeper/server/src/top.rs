@@ -138,7 +138,7 @@ fn start(scan: Option<SpaceScan>, tree: &Tree, path: &str) {
     let mut cursor = tree.space_cursor(path);
     let mut step = move |add: &mut dyn FnMut(&[u8], Space)| {
         cursor.step(STEP_NODES, &mut |path, bytes| {
-            add(path.as_bytes(), Space { bytes, history_bytes: 0, keys: 1, revisions: 1 })
+            add(path.as_bytes(), Space::of_revision(bytes, true))
         })
     };
     // If no thread is available, the scan is dropped, and the next query tries again.

@@ -267,7 +267,7 @@ async fn page<E: Display>(
 /// Omits the columns for which no connection has a value.
 fn table(rows: &[MemberConnection]) -> String {
     type Cell = fn(&Connection) -> Option<String>;
-    let columns: [(&str, Cell); 8] = [
+    let columns: [(&str, Cell); 10] = [
         ("id", |row| Some(row.id.to_string())),
         ("address", |row| Some(row.address.clone())),
         ("user", |row| Some(row.user.clone().unwrap_or_else(|| "-".to_owned()))),
@@ -278,6 +278,8 @@ fn table(rows: &[MemberConnection]) -> String {
         ("session", |row| row.session.clone()),
         ("ephemeral nodes", |row| Some(row.ephemeral_nodes?.to_string())),
         ("subject", |row| Some(row.certificate.as_ref()?.subject.clone())),
+        ("issuer", |row| Some(row.certificate.as_ref()?.issuer.clone())),
+        ("expires", |row| Some(row.certificate.as_ref()?.expires.clone())),
     ];
     let columns: Vec<_> = columns
         .into_iter()

@@ -26,6 +26,14 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
         }
     };
     let response = ctx.client()?.read(range).await?;
+    ctx.printer.range(&response, selection(ctx, args)?)?;
+    if !ctx.is_etcdctl() && response.count == 0 && !args.count_only {
+        explain_empty(args);
+    }
+    Ok(())
+}
+
+pub(super) fn selection(ctx: &Context, args: &GetArgs) -> Result<Selection> {
     if ctx.is_etcdctl() && args.count_only && ctx.printer.format != Format::Fields {
         return Err(Error::usage("--count-only is only for `--write-out=fields`"));
     }
@@ -35,26 +43,23 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
     if args.print_value_only && ctx.printer.format != Format::Simple {
         eprintln!("quorate: warning: --print-value-only has no effect without -w simple");
     }
-    let selection = match args {
+    Ok(match args {
         GetArgs { count_only: true, .. } => Selection::Count,
         GetArgs { print_value_only: true, .. } => Selection::Values,
         // etcdctl prints an empty line in place of each value.
         GetArgs { keys_only: true, .. } if !ctx.is_etcdctl() => Selection::Keys,
         _ => Selection::Pairs,
-    };
-    ctx.printer.range(&response, selection)?;
-    if !ctx.is_etcdctl() && response.count == 0 && !args.count_only {
-        match &args.keys {
-            keys if keys.prefix => {
-                eprintln!("quorate: no key has the prefix {}", go::quote(&keys.key))
-            }
-            keys if keys.range_end.is_some() || keys.from_key => {
-                eprintln!("quorate: there are no keys in that range")
-            }
-            keys => eprintln!("quorate: no such key: {}", go::quote(&keys.key)),
+    })
+}
+
+pub(super) fn explain_empty(args: &GetArgs) {
+    match &args.keys {
+        keys if keys.prefix => eprintln!("quorate: no key has the prefix {}", go::quote(&keys.key)),
+        keys if keys.range_end.is_some() || keys.from_key => {
+            eprintln!("quorate: there are no keys in that range")
         }
+        keys => eprintln!("quorate: no such key: {}", go::quote(&keys.key)),
     }
-    Ok(())
 }
 
 /// Merges the chunks of a streamed range into one response.

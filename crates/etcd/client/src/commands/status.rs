@@ -33,6 +33,7 @@ pub struct StatusOptions {
     pub tls_files: [Option<String>; 3],
     pub timeout: Option<Duration>,
     pub json: bool,
+    pub is_simple: bool,
     pub check: bool,
 }
 
@@ -57,6 +58,7 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
             tls_files,
             timeout: ctx.policy.query_timeout,
             json,
+            is_simple: matches!(ctx.printer.format, Format::Simple),
             check,
         }) {
             return Ok(code);

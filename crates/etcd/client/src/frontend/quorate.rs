@@ -3,24 +3,29 @@
 use crate::args::cluster::MemberCommand;
 use crate::args::options::QuorateOptions;
 use crate::args::{QuorateCommand, SharedCommand, arguments_of};
+use crate::commands::source::{self, OpenSource, Source};
 use crate::commands::{
     self, Context, block_on, endpoint, maintenance, recover, restore, status, watch,
 };
 use crate::connection::Policy;
 use crate::dialect::Dialect;
+use crate::error::Error;
 use crate::output::Format;
+use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
+use cli::source::SourceArgs;
 use std::process::ExitCode;
 
 /// An etcd client subcommand with its options. Add it to a parent enum with `#[command(flatten)]`.
 pub struct Command {
     command: Box<QuorateCommand>,
     options: QuorateOptions,
+    source: SourceArgs,
 }
 
 impl Command {
     /// Runs the command, and reports any error on standard error.
-    pub fn run(self, status_fallback: status::StatusFallback) -> ExitCode {
+    pub fn run(self, status_fallback: status::StatusFallback, open: OpenSource) -> ExitCode {
         let policy = self.options.policy();
         let QuorateOptions { write_out, json, connection, .. } = self.options;
         let format = write_out.or(json.then_some(Format::Json)).unwrap_or(match *self.command {
@@ -31,7 +36,16 @@ impl Command {
             _ => Format::Simple,
         });
         let ctx = Context::new(connection, policy, format, false);
+        let has_source = match self.source.name() {
+            Ok(name) => name.is_some(),
+            Err(error) => return Error::usage(error).report(Dialect::Quorate),
+        };
+        let source = Source { args: self.source, open };
         let result = match *self.command {
+            QuorateCommand::Shared(SharedCommand::Get(args)) if has_source => {
+                source::get(&ctx, &args, &source)
+            }
+            QuorateCommand::Top(args) if has_source => block_on(source::top(&ctx, &args, &source)),
             QuorateCommand::Shared(command) => commands::run(&ctx, command),
             QuorateCommand::Status { check } => {
                 return status::run(&ctx, check, status_fallback)
@@ -44,6 +58,7 @@ impl Command {
                 block_on(maintenance::move_leader(&ctx, &member))
             }
             QuorateCommand::Top(args) => block_on(commands::top::run(&ctx, &args)),
+            QuorateCommand::Connections(args) => block_on(commands::connections::run(&ctx, &args)),
             QuorateCommand::ClusterVersion(command) => {
                 block_on(commands::version::run(&ctx, command))
             }
@@ -75,10 +90,16 @@ impl QuorateOptions {
 fn add_options(parent: &str, command: clap::Command, options: &[clap::Arg]) -> clap::Command {
     let name = command.get_name().to_owned();
     match (parent, name.as_str()) {
+        // It also runs without a subcommand. Options before a subcommand would be ignored.
+        (_, "connections") => command
+            .mut_subcommands(|child| child.args(options))
+            .args(options)
+            .args_conflicts_with_subcommands(true),
         _ if command.has_subcommands() => {
             command.mut_subcommands(|child| add_options(&name, child, options))
         }
         (_, "restore" | "recover" | "to-etcd") => command,
+        ("", "get" | "top") => command.args(options).args(arguments_of::<SourceArgs>()),
         ("snapshot", "status") => command.args(
             options.iter().filter(|arg| arg.get_id() == "write_out" || arg.get_id() == "json"),
         ),
@@ -133,7 +154,20 @@ impl FromArgMatches for Command {
                 ..Default::default()
             }
         };
-        Ok(Command { command: Box::new(QuorateCommand::from_arg_matches(matches)?), options })
+
+        let reads_sources = matches!(matches.subcommand_name(), Some("get" | "top"));
+        let source =
+            if reads_sources { SourceArgs::from_arg_matches(leaf)? } else { SourceArgs::default() };
+        let is_given = |id: &&str| leaf.value_source(id) == Some(ValueSource::CommandLine);
+        if source.source.is_some()
+            && let Some(option) = ["endpoints", "user"].into_iter().find(is_given)
+        {
+            let message = format!("--source needs no cluster; remove --{option}, or --source");
+            return Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, message));
+        }
+
+        let command = Box::new(QuorateCommand::from_arg_matches(matches)?);
+        Ok(Command { command, options, source })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {

@@ -42,6 +42,53 @@ impl Printer {
         }
     }
 
+    /// Like [`Printer::range`], for a response whose keys come in chunks until an empty one. Only a
+    /// table keeps them all in memory.
+    pub(crate) fn chunked_range(
+        &self,
+        response: &RangeResponse,
+        selection: Selection,
+        mut next_chunk: impl FnMut() -> Result<Vec<KeyValue>>,
+    ) -> Result {
+        let with_keys = |kvs| RangeResponse { kvs, ..response.clone() };
+        let mut chunk = next_chunk()?;
+        match self.format {
+            _ if chunk.is_empty() => self.range(response, selection),
+            Format::Simple => {
+                while !chunk.is_empty() {
+                    self.range(&with_keys(chunk), selection)?;
+                    chunk = next_chunk()?;
+                }
+                Ok(())
+            }
+            Format::Json => {
+                // The keys are the only array, and contain no brackets.
+                let mut end = Vec::new();
+                while !chunk.is_empty() {
+                    let mut json =
+                        self.capture(|printer| printer.range(&with_keys(chunk), selection))?;
+                    let find = |bracket| json.iter().position(|byte| *byte == bracket);
+                    let (open, close) = find(b'[').zip(find(b']')).expect("the chunk has keys");
+
+                    let start = if end.is_empty() { 0 } else { open };
+                    json[open] = if end.is_empty() { b'[' } else { b',' };
+                    end = json.split_off(close);
+                    self.print(&json[start..])?;
+                    chunk = next_chunk()?;
+                }
+                self.print(end)
+            }
+            _ => {
+                let mut kvs = Vec::new();
+                while !chunk.is_empty() {
+                    kvs.append(&mut chunk);
+                    chunk = next_chunk()?;
+                }
+                self.range(&with_keys(kvs), selection)
+            }
+        }
+    }
+
     pub(crate) fn put(&self, response: &PutResponse) -> Result {
         let previous = response.prev_kv.as_slice();
         match self.format {

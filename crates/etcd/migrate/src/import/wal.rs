@@ -16,13 +16,13 @@ const BUFFER_BYTES: usize = 1 << 20;
 
 /// A summary of a Go member's log.
 #[derive(Debug)]
-pub(super) struct GoLogSummary {
+pub(crate) struct GoLogSummary {
     /// In sequence order.
     segments: Vec<PathBuf>,
     pub(super) member: NodeId,
     pub(super) cluster: u64,
     /// The last hard state. Its commit index does not exceed the last entry.
-    pub(super) hard_state: HardState,
+    pub(crate) hard_state: HardState,
     /// Positions of the snapshot records.
     pub(super) snapshots: Vec<Position>,
     terms: GoLogTerms,
@@ -42,7 +42,7 @@ struct GoLogTerms {
 
 impl GoLogSummary {
     /// Scans all segments in `dir`.
-    pub(super) fn read(dir: &Path) -> Result<GoLogSummary, ImportError> {
+    pub(crate) fn read(dir: &Path) -> Result<GoLogSummary, ImportError> {
         let segments = segments(dir)?;
         let mut owner = None;
         let mut hard_state = HardState::default();
@@ -115,22 +115,22 @@ impl GoLogSummary {
     }
 
     /// Returns the position at `index`, or `None` if it is outside `base..=last`.
-    pub(super) fn position(&self, index: u64) -> Option<Position> {
+    pub(crate) fn position(&self, index: u64) -> Option<Position> {
         self.terms.position(index)
     }
 
     /// Returns the position that precedes the first entry.
-    pub(super) fn base(&self) -> Position {
+    pub(crate) fn base(&self) -> Position {
         self.terms.base
     }
 
     /// Returns the last index.
-    pub(super) fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.terms.last
     }
 
     /// Visits the entries in `indexes` in order. They must all exist.
-    pub(super) fn entries(
+    pub(crate) fn entries(
         &self,
         indexes: RangeInclusive<u64>,
         mut visit: impl FnMut(Entry) -> Result<(), ImportError>,
@@ -146,11 +146,11 @@ impl GoLogSummary {
             }
             _ => Ok(()),
         })?;
-        assert!(
-            next > *indexes.end(),
-            "entry {next} disappeared after the first pass over the WAL"
-        );
-        Ok(())
+        if next > *indexes.end() {
+            return Ok(());
+        }
+        let path = self.segments.last().cloned().unwrap_or_default();
+        Err(ImportError::Wal { path, detail: format!("entry {next} was replaced; try again") })
     }
 }
 

@@ -153,7 +153,7 @@ impl PortAcceptor {
         schemes: Schemes,
         first_byte_timeout: Duration,
         wrap: impl FnOnce(TcpStream) -> S,
-    ) -> Option<(Stream, Option<ClientCertificateUser>)> {
+    ) -> Option<(Stream, tls::ClientCertificateIdentity)> {
         let mut first = [0];
         match timeout(first_byte_timeout, socket.peek(&mut first)).await {
             Ok(Ok(1..)) => {}
@@ -167,13 +167,12 @@ impl PortAcceptor {
         // The byte was only peeked, so the TLS handshake or the plaintext protocol still reads it.
         let secure = first[0] == TLS_HANDSHAKE_BYTE;
         match &self.acceptor {
-            _ if !secure && schemes.plain => Some((Stream::plain(wrap(socket)), None)),
+            _ if !secure && schemes.plain => {
+                Some((Stream::plain(wrap(socket)), Default::default()))
+            }
             Some(acceptor) if secure && schemes.secure => {
                 match acceptor.accept(socket, from.ip(), wrap).await {
-                    Ok((stream, caller)) => Some((
-                        stream,
-                        caller.common_name.map(|name| ClientCertificateUser(name.into())),
-                    )),
+                    Ok(accepted) => Some(accepted),
                     Err(error)
                         if matches!(
                             error.kind(),

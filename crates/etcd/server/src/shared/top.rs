@@ -70,16 +70,8 @@ impl MemberUsage {
         while let Some(view) = self.view().await {
             let step = move || {
                 let rest = scan.step(|add| {
-                    let mut visit = |key: &[u8], bytes, is_current: bool| {
-                        add(
-                            key,
-                            Space {
-                                bytes,
-                                history_bytes: if is_current { 0 } else { bytes },
-                                keys: is_current.into(),
-                                revisions: 1,
-                            },
-                        );
+                    let mut visit = |key: &[u8], bytes, is_current| {
+                        add(key, Space::of_revision(bytes, is_current))
                     };
                     // After a failed read, the member stops, which abandons the scan.
                     view.space_step(&mut cursor, STEP_REVISIONS, &mut visit).unwrap_or(true)

@@ -21,7 +21,7 @@ impl PlanCommand {
         args: &RecoverArgs,
         selection: &Selection,
         product: Product,
-        timeline: u64,
+        timeline: Option<u64>,
         point: u64,
     ) -> PlanCommand {
         let mut options = Vec::new();
@@ -29,9 +29,15 @@ impl PlanCommand {
         options.extend(
             selection.exclusions.iter().map(|prefix| format!("--exclude={}", quote(prefix))),
         );
+        options.extend(
+            args.wal_dir
+                .iter()
+                .map(|dir| format!("--wal-dir={}", quote(dir.as_os_str().as_encoded_bytes()))),
+        );
+        options.extend(timeline.map(|timeline| format!("--timeline {timeline}")));
         options.push(match product {
-            Product::Etcd => format!("--timeline {timeline} --to-revision {point}"),
-            Product::ZooKeeper => format!("--timeline {timeline} --to-zxid {point:#x}"),
+            Product::Etcd => format!("--to-revision {point}"),
+            Product::ZooKeeper => format!("--to-zxid {point:#x}"),
         });
 
         let mut variables = Vec::new();

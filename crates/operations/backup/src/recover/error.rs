@@ -6,8 +6,10 @@ pub(super) type Result<T> = std::result::Result<T, RecoverError>;
 pub(crate) enum RecoverError {
     #[error("{0:#}")]
     Archive(anyhow::Error),
-    #[error("--{option} does not apply: the archive is a backup of {product}")]
-    OtherProduct { option: &'static str, product: String },
+    #[error(transparent)]
+    OtherProduct(#[from] inspect::OtherProduct),
+    #[error("an archive has many states; add --to-time, --to-revision, --to-zxid or --latest")]
+    MissingPoint,
     #[error("invalid path {0:?}: expected an absolute path, such as /app")]
     InvalidPath(String),
     #[error(
@@ -23,7 +25,7 @@ pub(crate) enum RecoverError {
     )]
     OutsideExclusion(String),
     #[error(
-        "--exclude \"{exclusion}\" matches nothing in the archive at {point}; check the name, or \
+        "--exclude \"{exclusion}\" matches nothing in the source at {point}; check the name, or \
          remove the option"
     )]
     EmptyExclusion { exclusion: String, point: String },
@@ -34,7 +36,7 @@ pub(crate) enum RecoverError {
     #[error("cannot write to the cluster: {0:#}")]
     Write(anyhow::Error),
     #[error(
-        "the archive has nothing under \"{selection}\" at {point}; check the name, or choose a \
+        "the source has nothing under \"{selection}\" at {point}; check the name, or choose a \
          point before the deletion"
     )]
     EmptySelection { selection: String, point: String },

@@ -5,16 +5,16 @@ use super::error::{RecoverError, Result};
 use super::report::{Category, Report};
 use super::selection::Selection;
 use super::{PIPELINE_DEPTH, Recovery};
-use crate::etcd::EtcdMachine;
 use archive::Product;
 use bytes::Bytes;
 use etcd_client::{BatchClient, GuardedPut, PutOutcome, prefix_range};
+use etcd_migrate::stored::{StoredError, StoredKeys};
 use etcd_wire::pb::mvccpb;
 use keyspace::{KeyValue, RangeRequest};
 
 pub(super) struct KeyRecovery<'a> {
     client: BatchClient,
-    machine: EtcdMachine,
+    stored: StoredKeys,
     selection: &'a Selection,
     /// For each selected key in order, the mod revision that its write expects, or `None` if it
     /// needs no write.
@@ -45,22 +45,25 @@ fn range(name: &[u8], is_prefix: bool) -> RangeRequest {
     RangeRequest { key, range_end, ..RangeRequest::default() }
 }
 
+fn unreadable(error: StoredError) -> RecoverError {
+    RecoverError::Archive(anyhow::Error::msg(error))
+}
+
 impl<'a> KeyRecovery<'a> {
     pub(super) fn new(
         client: BatchClient,
-        machine: EtcdMachine,
+        stored: StoredKeys,
         selection: &'a Selection,
     ) -> KeyRecovery<'a> {
-        KeyRecovery { client, machine, selection, guards: Vec::new() }
+        KeyRecovery { client, stored, selection, guards: Vec::new() }
     }
 
     /// Visits the selected keys of the archive in order. A batch never spans two ranges.
     fn for_each_batch(&self, mut visit: impl FnMut(&[KeyValue]) -> Result<()>) -> Result<()> {
         for range in ranges(self.selection) {
-            let mut cursor = self.machine.open_range(range).map_err(RecoverError::Archive)?;
+            let (_, mut cursor) = self.stored.range(range).map_err(unreadable)?;
             while !cursor.is_done() {
-                let mut chunk =
-                    self.machine.next_chunk(&mut cursor).map_err(RecoverError::Archive)?;
+                let mut chunk = self.stored.next_chunk(&mut cursor).map_err(unreadable)?;
                 chunk.retain(|kv| !self.selection.excludes(&kv.key));
                 chunk.chunks(PIPELINE_DEPTH).try_for_each(&mut visit)?;
             }
@@ -107,11 +110,7 @@ impl Recovery for KeyRecovery<'_> {
     }
 
     fn is_archived(&self, name: &[u8], is_prefix: bool) -> Result<bool> {
-        Ok(!self
-            .machine
-            .open_range(range(name, is_prefix))
-            .map_err(RecoverError::Archive)?
-            .is_done())
+        Ok(!self.stored.range(range(name, is_prefix)).map_err(unreadable)?.1.is_done())
     }
 
     fn plan(&mut self, overwrite: bool) -> Result<Report> {

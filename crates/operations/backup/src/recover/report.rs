@@ -1,5 +1,6 @@
 //! A plan or a result: the keys or nodes in each category.
 
+use inspect::printable_name;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -207,11 +208,6 @@ impl Report {
     fn record(&mut self, category: Category, text: String) {
         self.0.entry(category).or_default().names.push(text);
     }
-}
-
-/// Escapes invalid UTF-8 and control characters.
-pub(super) fn printable_name(name: &[u8]) -> String {
-    storage::escape_controls(&cli::text::printable(name), &[])
 }
 
 #[cfg(test)]

@@ -2,9 +2,9 @@
 
 use super::error::{RecoverError, Result};
 use super::nodes::is_reserved;
-use super::report::printable_name;
 use archive::Product;
 use clap::Args;
+use inspect::{OtherProduct, printable_name};
 use std::ffi::OsString;
 
 #[derive(Args, Clone, Debug)]
@@ -31,10 +31,7 @@ pub(super) struct Selection {
 impl Selection {
     pub(super) fn parse(args: &SelectionArgs, product: Product) -> Result<Selection> {
         if product != Product::Etcd && !args.exact.is_empty() {
-            return Err(RecoverError::OtherProduct {
-                option: "exact",
-                product: product.name().to_owned(),
-            });
+            return Err(OtherProduct { option: "exact", product }.into());
         }
         let selection = Selection {
             product,

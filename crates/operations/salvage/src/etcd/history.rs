@@ -6,10 +6,10 @@
 //! 3. The WAL and its segments that were set aside, if the checksum in the index confirms the value.
 
 use super::covers;
-use super::writes::Writes;
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, Position, SmallSet};
+use etcd_migrate::Writes;
 use etcd_storage::{ChangeChecksum, DataError, DataFileSurvey, SurveyedChange};
 use etcd_wire::codec;
 use keyspace::{KeyChange, KeyValue, Revision, SnapshotHead};

@@ -6,11 +6,11 @@
 
 use super::history::History;
 use super::new_member::create;
-use super::writes::Writes;
 use crate::report::{LostWrites, Salvage, Unit};
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, HardState, Position, StateMachine};
+use etcd_migrate::Writes;
 use etcd_storage::Machine;
 use etcd_storage::{CleaningGoal, flush_and_clean};
 use etcd_wire::codec;

@@ -1,21 +1,24 @@
 //! The command line of `quorate zk copy`.
 
-use crate::connect_string::ConnectString;
+use super::place::Place;
+use crate::local::{LocalTree, OpenSource};
 use crate::options::{AuthCredentials, ConnectionArgs, identity};
 use crate::security::{ClientProperties, SecurityArgs, use_krb5_conf};
-use anyhow::Result;
+use anyhow::{Result, bail};
 use clap::{Args, ValueEnum};
+use cli::source::SourceArgs;
 use std::path::PathBuf;
 
 #[derive(Args, Clone, Debug)]
 pub struct CopyArgs {
-    /// Source ensemble and optional subtree: HOST:PORT[,HOST:PORT...][/PATH]
-    #[arg(value_parser = ConnectString::parse)]
-    pub from: ConnectString,
-    /// Target ensemble and optional subtree, in the same format
-    #[arg(value_parser = ConnectString::parse)]
-    pub to: ConnectString,
-    /// Overwrite the data and ACLs of target nodes that differ from the source
+    /// Source ensemble and optional subtree: HOST:PORT[,HOST:PORT...][/PATH]. Or a snapshot, data
+    /// directory or archive: ./NAME[#/PATH], whose PATH defaults to that of the other side
+    #[arg(value_parser = Place::parse)]
+    pub from: Place,
+    /// Target ensemble and optional subtree, or a new snapshot file, in the same formats
+    #[arg(value_parser = Place::parse)]
+    pub to: Place,
+    /// Overwrite the data and ACLs of target nodes that differ from the source, or a target file
     #[arg(long)]
     pub(crate) overwrite: bool,
     /// Permanently delete target nodes that do not exist on the source, except ephemeral nodes and
@@ -69,6 +72,27 @@ pub struct CopyArgs {
 }
 
 impl CopyArgs {
+    /// Checks the options that concern files, and loads the source if it is one.
+    pub(crate) fn open_source(
+        &self,
+        shared: &ConnectionArgs,
+        open: OpenSource,
+    ) -> Result<Option<LocalTree>> {
+        if shared.source.source.is_some() {
+            bail!("copy does not accept --source: specify the source as FROM, such as ./snapshot");
+        }
+        if self.follow && (self.from.file().is_some() || self.to.file().is_some()) {
+            bail!("--follow needs two running ensembles, and one side is a file");
+        }
+
+        let source =
+            SourceArgs { source: self.from.file().map(str::to_owned), ..shared.source.clone() };
+        match source.name() {
+            Ok(name) => name.map(|_| open(&source).map(LocalTree::read_only)).transpose(),
+            Err(_) => bail!("--at, --timeline and --wal-dir apply only if FROM is no ensemble"),
+        }
+    }
+
     /// Loads the settings for the source and the target. An option for one side replaces the shared
     /// options of its kind.
     pub(super) fn connection_args(&self, shared: &ConnectionArgs) -> Result<[ConnectionArgs; 2]> {

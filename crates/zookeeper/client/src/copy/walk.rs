@@ -122,7 +122,7 @@ impl Copier {
                 continue;
             }
             let target_path = self.target.absolute_path(&path);
-            let found = self.target.connection().await?.tree_with_stats(&target_path, false).await;
+            let found = self.target.connection().await?.tree(&target_path).await;
             let nodes = found.map_err(crate::actions::failure_at(&target_path))?;
             let paths = deletable_paths(&nodes);
             if paths.len() < nodes.len() {

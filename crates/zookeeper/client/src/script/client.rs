@@ -6,9 +6,11 @@ use crate::connect_string::ConnectString;
 use crate::connection::{ClientError, ConnectError, Connection, Session, WatchNotification};
 use crate::options::{AuthCredentials, ConnectionArgs};
 use crate::security::Security;
+use crate::tree::{RECONNECT_TIMEOUT, Reconnect};
 use crate::{SESSION_TIMEOUT, connect_after};
+use anyhow::anyhow;
 use std::future::pending;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use znodes::ErrorCode;
 use zookeeper_wire::client::RequestBody;
 use zookeeper_wire::opcode;
@@ -38,7 +40,8 @@ impl Client {
             connection_args: ConnectionArgs {
                 servers,
                 security,
-                timeout: Some(CONNECT_TIMEOUT),
+                timeout: Some(SESSION_TIMEOUT),
+                reconnect_timeout: Some(CONNECT_TIMEOUT),
                 ..ConnectionArgs::default()
             },
             connection: None,
@@ -87,14 +90,19 @@ impl Client {
                     )));
                 }
             };
-            self.session = connection.session();
-            self.connection = Some(connection);
-            self.print_state("SyncConnected")?;
-            if self.security().sasl.is_some() {
-                self.print_state("SaslAuthenticated")?;
-            }
+            self.on_connected(connection)?;
         }
         Ok(self.connection.as_mut().expect("connected above"))
+    }
+
+    fn on_connected(&mut self, connection: Connection) -> Result<(), Failure> {
+        self.session = connection.session();
+        self.connection = Some(connection);
+        self.print_state("SyncConnected")?;
+        if self.security().sasl.is_some() {
+            self.print_state("SaslAuthenticated")?;
+        }
+        Ok(())
     }
 
     async fn reconnect(&mut self) -> Result<Connection, ConnectError> {
@@ -203,5 +211,27 @@ impl Client {
         if let Some(connection) = self.connection.take() {
             connection.close().await;
         }
+    }
+}
+
+impl Reconnect for Client {
+    async fn current_or_new(&mut self) -> anyhow::Result<&mut Connection> {
+        let started = Instant::now();
+        while self.connection.is_none() {
+            match self.reconnect().await {
+                Ok(connection) => {
+                    self.on_connected(connection).map_err(|failure| anyhow!(failure.message))?
+                }
+                Err(ConnectError::Unavailable(_)) if started.elapsed() < RECONNECT_TIMEOUT => {}
+                Err(error) => return Err(anyhow!(error.message())),
+            }
+        }
+        Ok(self.connection.as_mut().expect("connected above"))
+    }
+
+    fn abandon(&mut self) {
+        // If standard output is closed, the next output reports it.
+        let _ = self.print_events();
+        let _ = self.disconnect();
     }
 }

@@ -2,7 +2,7 @@
 
 use super::client::Client;
 use super::command::Command;
-use super::{Failure, quotas, show};
+use super::{Failure, quotas, recursive, show};
 use crate::actions::CONFIG_PATH;
 use crate::connect_string::ConnectString;
 use crate::reconfig::{ReconfigRequest, client_config};
@@ -74,6 +74,7 @@ pub(super) async fn perform(
             return Ok(CommandOutput::default());
         }
         "delquota" | "listquota" | "setquota" => return quotas::perform(client, command).await,
+        _ if recursive::is_recursive(command) => return recursive::perform(client, command).await,
         _ => {}
     }
     // Java's reconfig errors include no path.
@@ -83,7 +84,6 @@ pub(super) async fn perform(
     let watches = command.has("w");
     let stat_of = |stat: &Stat| if command.has("s") { show::stat(stat) } else { String::new() };
     let result = match command.name {
-        "ls" if command.has("R") => return list_recursively(client, client_path, watches).await,
         "ls" => connection
             .children(&path, watches)
             .await
@@ -136,18 +136,8 @@ pub(super) async fn perform(
         "setAcl" => {
             let acl = acl(&command.args[1])?;
             let version = command.number("v", -1)?;
-            let paths = if command.has("R") {
-                connection.tree(&path).await
-            } else {
-                Ok(vec![path.clone()])
-            };
-            let mut last = Stat::default();
-            for path in paths.map_err(|error| client.failure(error, client_path))? {
-                let connection = client.connection(client_path).await?;
-                let set = connection.set(WriteOp::SetAcl { path, acl: acl.clone(), version }).await;
-                last = set.map_err(|error| client.failure(error, client_path))?;
-            }
-            Ok(if command.has("R") { String::new() } else { stat_of(&last) })
+            let op = WriteOp::SetAcl { path: path.clone(), acl, version };
+            connection.set(op).await.map(|stat| stat_of(&stat))
         }
         "getAcl" => connection
             .acl(&path)
@@ -155,16 +145,6 @@ pub(super) async fn perform(
             .map(|(acl, stat)| acl.iter().map(show::acl).collect::<String>() + &stat_of(&stat)),
         "delete" => {
             connection.delete(&path, command.number("v", -1)?).await.map(|()| String::new())
-        }
-        "deleteall" | "rmr" => {
-            // Children come after their parents in the list.
-            let paths =
-                connection.tree(&path).await.map_err(|error| client.failure(error, client_path))?;
-            for path in paths.into_iter().rev() {
-                let deleted = client.connection(client_path).await?.delete(&path, -1).await;
-                deleted.map_err(|error| client.failure(error, client_path))?;
-            }
-            Ok(String::new())
         }
         "getAllChildrenNumber" => connection
             .read(QueryOp::GetAllChildrenNumber { path: path.clone() }, false)
@@ -246,30 +226,6 @@ pub(super) async fn perform(
         }
     }
     Ok(CommandOutput::new(text))
-}
-
-/// Java: `ZKUtil.visitSubTreeDFS`.
-async fn list_recursively(
-    client: &mut Client,
-    client_path: &str,
-    watches: bool,
-) -> Result<CommandOutput, Failure> {
-    let root = client.server_path(client_path);
-    if watches {
-        let read = client.connection(client_path).await?.data(&root, true).await;
-        read.map_err(|error| client.failure(error, client_path))?;
-        client.watches.add_data(&root);
-    }
-    let nodes = client.connection(client_path).await?.tree_with_stats(&root, watches).await;
-    let mut nodes = nodes.map_err(|error| client.failure(error, client_path))?;
-    if watches {
-        nodes.iter().for_each(|(path, _)| client.watches.add_child(path));
-    }
-    // Java prints all children of a node before their descendants.
-    nodes.sort_by(|(one, _), (other, _)| Path::new(one).parent().cmp(&Path::new(other).parent()));
-    Ok(CommandOutput::new(
-        nodes.iter().map(|(path, _)| format!("{}\n", client.client_path(path))).collect(),
-    ))
 }
 
 fn format_data(data: Option<Bytes>, command: &Command) -> Bytes {

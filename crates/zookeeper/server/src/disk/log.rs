@@ -273,7 +273,7 @@ impl LogWorker {
                     zxid = last,
                     "the last transactions in the local log were not found in the leader's tree. \
                      They may be the only copy and were moved to this directory. Inspect them with \
-                     ZooKeeper's zkTxnLogToolkit.sh, and delete the directory if they are not \
+                     `quorate changes`, and delete the directory if they are not \
                      needed"
                 );
             }

@@ -38,7 +38,7 @@ const README_REPAIR: &str = "This directory contains the damaged data that the l
      data is not needed.\n";
 
 const README_TRUNCATED: &str = "This directory contains transactions that the server had logged but the leader may not have \
-     had. They may be the only copy.\nInspect them with ZooKeeper's zkTxnLogToolkit.sh.\nDelete \
+     had. They may be the only copy.\nInspect them with `quorate changes`.\nDelete \
      this directory if they are not needed.\n";
 
 const README_UNREADABLE: &str = "This directory contains the server's last transaction log file, as found at startup. It has \

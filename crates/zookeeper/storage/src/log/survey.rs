@@ -66,6 +66,26 @@ impl LogSurvey {
         Ok(reader.survey)
     }
 
+    /// Reads one file, whose name has the zxid `number`.
+    pub(crate) fn read_one(
+        disk: &Disk,
+        path: &str,
+        number: u64,
+        snapshot: Position,
+        next_file: Option<Position>,
+    ) -> Result<LogSurvey, DiskError> {
+        let mut reader = Reader {
+            survey: LogSurvey::default(),
+            snapshot,
+            synced: Position::ZERO,
+            batch_bytes: 0,
+            last: Position::ZERO,
+        };
+        let read = reader.read_file(disk, path, number, next_file);
+        read.map_err(disk_error(disk, DiskOperation::Read, path))?;
+        Ok(reader.survey)
+    }
+
     /// Reads the files that repairs have set aside. A leader may have replaced some of their
     /// transactions.
     pub(crate) fn read_set_aside(

@@ -11,7 +11,7 @@ use crate::listen::limits::frozen::{FROZEN_TIME, harms_others};
 use crate::listen::limits::{Budgets, SMALL_MESSAGE_BYTES};
 use crate::listen::services::Services;
 use crate::listen::services::observer::Client;
-use crate::net::acceptor::{PortAcceptor, Schemes};
+use crate::net::acceptor::{ClientCertificateUser, PortAcceptor, Schemes};
 use crate::net::connection_slots::{ClientSlot, ClientSlots};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
@@ -35,6 +35,7 @@ use tokio::sync::watch as signal;
 use tokio::time::{sleep, timeout};
 use tonic::body::Body;
 use tracing::{debug, warn};
+use usage::connections::Certificate;
 
 /// Receive window per stream.
 const STREAM_WINDOW: u32 = 256 << 10;
@@ -90,8 +91,13 @@ pub(crate) async fn serve(
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of
     // neither.
     let handshake = Box::pin(async {
-        let (mut stream, user) =
+        let (mut stream, identity) =
             acceptor.accept(caller, schemes, handshake_timeout, |socket| socket).await?;
+        if let Some(certificate) = identity.certificate {
+            let (subject, issuer) = (certificate.subject(), certificate.issuer());
+            activity.set_certificate(Certificate::new(&subject, &issuer, certificate.expires()));
+        }
+        let user = identity.common_name.map(|name| ClientCertificateUser(name.into()));
         let first = timeout(handshake_timeout, first_bytes(&mut stream)).await.ok()?.ok()?;
         Some((stream, user, first))
     });
@@ -101,10 +107,6 @@ pub(crate) async fn serve(
         () = activity.close_requested() => None,
     };
     let Some((stream, user, first)) = accepted else { return };
-    if let Some(user) = &user {
-        let subject = format!("CN={}", String::from_utf8_lossy(&user.0));
-        activity.set_certificate(usage::connections::Certificate::new(&subject));
-    }
 
     // The certificate name identifies a user only if client certificates are required (etcd:
     // AuthInfoFromTLS).

@@ -1,20 +1,19 @@
 //! The connection options of both products.
 //!
-//! The clients' options share names but not environment variables, and only the archive determines
+//! The clients' options share names but not environment variables, and only the source determines
 //! the product. So the options are collected here, and parsed by that product's client.
 
-use super::error::{RecoverError, Result};
 use archive::Product;
 use clap::Args;
 use etcd_client::UserArgs;
 
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection")]
-pub(super) struct ClusterArgs {
+pub struct ClusterArgs {
     /// Comma-separated endpoints of the running cluster [default: as for `quorate get` or
     /// `quorate zk`, whose ETCDCTL_* or QUORATE_ZK_* variables apply]
     #[arg(long, visible_alias = "servers")]
-    endpoints: Vec<String>,
+    pub(crate) endpoints: Vec<String>,
     #[command(flatten)]
     credentials: UserArgs,
     /// Timeout for connecting. Afterwards, an unavailable cluster is retried for at least a minute
@@ -61,8 +60,15 @@ pub(super) struct ClusterArgs {
     sasl: Option<String>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("--{option} does not apply to the data of {}", .product.name())]
+pub struct OtherProduct {
+    pub option: &'static str,
+    pub product: Product,
+}
+
 /// An option that the command line has.
-pub(super) struct GivenOption<'a> {
+pub struct GivenOption<'a> {
     name: &'static str,
     value: Option<&'a str>,
     /// The product whose client accepts the option.
@@ -71,18 +77,16 @@ pub(super) struct GivenOption<'a> {
 
 impl ClusterArgs {
     /// The command line for the client of `product`.
-    pub(super) fn arguments(&self, product: Product) -> Result<Vec<String>> {
+    pub fn arguments(&self, product: Product) -> Result<Vec<String>, OtherProduct> {
         let spell = |GivenOption { name, value, owner }| match value {
-            _ if owner != product => {
-                Err(RecoverError::OtherProduct { option: name, product: product.name().to_owned() })
-            }
+            _ if owner != product => Err(OtherProduct { option: name, product }),
             Some(value) => Ok(format!("--{name}={value}")),
             None => Ok(format!("--{name}")),
         };
         self.options(product).into_iter().map(spell).collect()
     }
 
-    pub(super) fn options(&self, product: Product) -> Vec<GivenOption<'_>> {
+    pub fn options(&self, product: Product) -> Vec<GivenOption<'_>> {
         let options = [
             ("endpoints", self.endpoints.as_slice(), product),
             ("user", self.credentials.user.as_slice(), product),
@@ -121,7 +125,7 @@ impl ClusterArgs {
 
 impl GivenOption<'_> {
     /// Returns the argument up to its password, and whether it has one.
-    pub(super) fn without_password(&self) -> (String, bool) {
+    pub fn without_password(&self) -> (String, bool) {
         let name = self.name;
         let Some(value) = self.value else { return (format!("--{name}"), false) };
         let up_to_colon = |number: usize| {

@@ -7,24 +7,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Maximum number of times that a command starts again because its objects have expired meanwhile.
-pub(crate) const REPEATS_MAX: usize = 5;
-pub(crate) const MANIFEST_LOST: &str =
+pub const REPEATS_MAX: usize = 5;
+pub const MANIFEST_LOST: &str =
     "the manifest is missing, corrupt or outdated, so some times may not be restorable";
 /// The pause between two reads of the manifest of an idle cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(crate) struct Archive {
+pub struct Archive {
     location: Location,
-    pub(crate) store: Arc<dyn Store>,
-    pub(crate) contents: Contents,
+    pub store: Arc<dyn Store>,
+    pub contents: Contents,
 }
 
-pub(crate) fn parse_location(url: &str) -> Result<Location> {
+pub fn parse_location(url: &str) -> Result<Location> {
     Location::parse(url).context("invalid archive")
 }
 
 impl Archive {
-    pub(crate) fn open(url: &str) -> Result<Archive> {
+    pub fn open(url: &str) -> Result<Archive> {
         let location = parse_location(url)?;
         let store = location.open()?;
         let contents = read(&location, &*store)?;
@@ -34,13 +34,13 @@ impl Archive {
         Ok(Archive { location, store, contents })
     }
 
-    pub(crate) fn product(&self) -> Product {
+    pub fn product(&self) -> Product {
         self.contents.catalog.product()
     }
 
     /// An idle cluster extends the archive only every few minutes. Waits for that if the archive
     /// ends before `time_ms`, and returns the new contents.
-    pub(crate) fn wait_for_time(&self, time_ms: u64) -> Result<Option<Contents>> {
+    pub fn wait_for_time(&self, time_ms: u64) -> Result<Option<Contents>> {
         let mut extended: Option<Contents> = None;
         for _ in 0..REPEATS_MAX {
             let catalog = &extended.as_ref().unwrap_or(&self.contents).catalog;
@@ -63,11 +63,11 @@ impl Archive {
         Ok(extended)
     }
 
-    pub(crate) fn read_again(&self) -> Result<Contents> {
+    pub fn read_again(&self) -> Result<Contents> {
         read(&self.location, &*self.store)
     }
 
-    pub(crate) fn restore<L: Loader>(
+    pub fn restore<L: Loader>(
         &self,
         target: Target,
         timeline: Option<u64>,

@@ -4,14 +4,14 @@ use keyspace::{Command, Compare, DeleteRangeRequest, Op, PutRequest, TxnRequest}
 
 /// The operations in all branches of a command.
 #[derive(Default)]
-pub(super) struct Writes<'a> {
-    pub(super) puts: Vec<&'a PutRequest>,
-    pub(super) deletes: Vec<&'a DeleteRangeRequest>,
-    pub(super) compares: Vec<&'a Compare>,
+pub struct Writes<'a> {
+    pub puts: Vec<&'a PutRequest>,
+    pub deletes: Vec<&'a DeleteRangeRequest>,
+    pub compares: Vec<&'a Compare>,
 }
 
 impl<'a> Writes<'a> {
-    pub(super) fn of(command: &'a Command) -> Writes<'a> {
+    pub fn of(command: &'a Command) -> Writes<'a> {
         let mut writes = Writes::default();
         match command.inner() {
             Command::Put(put) => writes.puts.push(put),
