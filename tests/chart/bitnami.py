@@ -1,4 +1,4 @@
-"""Adopts a Bitnami release and goes back, with the commands and values of docs/kubernetes-bitnami.md.
+"""Adopts a Bitnami release and goes back, with the commands and values of docs/kubernetes.md.
 
 bitnami_release/ re-enacts Bitnami's charts and the scripts of their images. Its pods run real Go etcd and Java ZooKeeper.
 """
@@ -17,7 +17,7 @@ from release import CHART, WAIT
 from writers import Writers
 
 ORIGINAL = Path(__file__).with_name("bitnami_release")
-MANUAL = (ROOT / "docs/kubernetes-bitnami.md").read_text()
+MANUAL = (ROOT / "docs/kubernetes.md").read_text()
 PASSWORD = "secret"
 QUOTA_BYTES = 4 << 30
 

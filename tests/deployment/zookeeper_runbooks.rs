@@ -1,7 +1,7 @@
 //! Runs ZooKeeper's runbooks for backups, membership and disaster recovery on an ensemble that is
 //! hardened as SECURITY.md advises.
 //!
-//! The commands change only as docs/zookeeper/backup.md says in "Use TLS and ACLs". Addresses in
+//! The commands change only as docs/zookeeper/recovery.md says in "Use TLS and ACLs". Addresses in
 //! this file have the guide's ports.
 
 use super::manual::is_skipped;

@@ -1,4 +1,4 @@
-//! Two nearby sites, and a distant tie-breaker with leader priority 0 (docs/two-sites.md).
+//! Two nearby sites, and a distant tie-breaker with leader priority 0 (docs/sites.md).
 //!
 //! ```text
 //!   site 0 ──── 2 ms ──── site 1

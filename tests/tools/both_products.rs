@@ -40,12 +40,12 @@ const RUNNING: &[Row] = &[
     ("{client} status --check --servers {up} {accepted}", 0, "Healthy"),
     ("{client} status --check --servers {up} {rejected}", 3, "authentication"),
     ("{client} status --servers {up} {rejected}", 1, "authentication"),
-    // docs/top.md
+    // docs/monitoring.md
     ("{client} top --space --limit 1 {here}", 0, "\n/big"),
     ("{client} top --space --limit 1 --sort count {here}", 0, "\n/many"),
     ("{client} top --load --sort count {here}", 2, "--sort"),
     ("{client} top --servers {down} --timeout 1", 1, "refused"),
-    // docs/salvage.md
+    // docs/storage.md
     ("verify {data}", 2, "stop"),
     // docs/install.md
     ("check {config}", 0, "UNHEARD"),

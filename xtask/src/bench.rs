@@ -1,5 +1,5 @@
 //! Benchmarks Quorate against etcd and ZooKeeper on one machine, and writes tables and charts to
-//! `docs/`.
+//! `xtask/results/`.
 //!
 //! Each workload runs against the original and then against Quorate, never concurrently. This
 //! repeats for three rounds, because machine speed varies over time. All results come from
@@ -132,7 +132,7 @@ impl Round {
     }
 }
 
-/// Runs the named benchmark, or all of them, and writes `docs/bench-*.md` and the charts.
+/// Runs the named benchmark, or all of them, and writes the pages in `xtask/results` and the charts.
 pub(crate) fn bench(arguments: &[String]) -> Result<()> {
     if arguments.first().is_some_and(|name| name == "backup") {
         return backup::measure(&arguments[1..]);
@@ -171,7 +171,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
     let program = program()?;
     if selected == ["disk"] {
         return write(
-            root().join("docs/bench-disk.md"),
+            root().join("xtask/results/disk.md"),
             &(disk::measure(&program)? + build_footer(&program)?),
         );
     }
@@ -185,10 +185,10 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
         let saved = open(page.name)?;
         let (compared, floor) = compare(&program, page, baseline, &saved, &mut errors)?;
         let text = page.text(&baseline.name, &compared, &floor) + build_footer(&program)?;
-        let docs = root().join("docs");
-        write(docs.join(format!("bench-{}.md", page.name)), &text)?;
+        let results = root().join("xtask/results");
+        write(results.join(format!("{}.md", page.name)), &text)?;
         write(
-            docs.join(format!("bench-{}.svg", page.name)),
+            results.join(format!("{}.svg", page.name)),
             &page.chart(&baseline.name, &compared),
         )?;
         all_saved.push(saved);

@@ -74,7 +74,7 @@ usage: cargo xtask <command>
            the members and durations, and adds load
   fuzz     run libFuzzer on each target for 60 s, or divide QUORATE_FUZZ_SECONDS among the targets
   bench [etcd | zookeeper | cores | disk] [--binary FILE]
-           benchmark Quorate against etcd and ZooKeeper and write the results to docs/ (about 15 minutes for all
+           benchmark Quorate against etcd and ZooKeeper and write the results to xtask/results (about 15 minutes for all
            pages); uses a release build of HEAD unless `--binary` is given
   bench backup [--binary FILE] [--quick] [--pairs 3] [--seconds 10] [--megabytes 1000] [--writes 500000]
            print the cost of the continuous backup: write throughput, a restore, and the archive's size

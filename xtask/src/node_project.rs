@@ -1,4 +1,4 @@
-//! Builds the service of `docs/raft-node.md` as a reader would: outside the repository, from a Git
+//! Builds the service of `crates/raft-node/README.md` as a reader would: outside the repository, from a Git
 //! URL and from the packages.
 
 use crate::package::{self, PREFIX};
@@ -9,7 +9,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const MANUAL: &str = "docs/raft-node.md";
+const MANUAL: &str = "crates/raft-node/README.md";
 
 /// Name prefixes of the crates that only the servers, the commands or the feature `tls` need.
 const FORBIDDEN_CRATES: [&str; 8] =

@@ -17,7 +17,7 @@ pub(crate) const PREFIX: &str = "quorate-";
 
 /// The crates with a stable API, and their guides.
 const PUBLIC: [(&str, Option<&str>); 4] =
-    [("consensus", None), ("raft", None), ("zab", None), ("raft-node", Some("docs/raft-node.md"))];
+    [("consensus", None), ("raft", None), ("zab", None), ("raft-node", Some("crates/raft-node/README.md"))];
 
 /// The crates that `raft-node` needs.
 const INTERNAL: [&str; 7] =

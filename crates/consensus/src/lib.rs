@@ -1,6 +1,6 @@
 //! The interfaces on both sides of a replicated log: the consensus protocol and the state machine.
 //!
-//! - **To run a replicated service,** use the `raft-node` crate (`docs/raft-node.md`). It provides
+//! - **To run a replicated service,** use the `raft-node` crate (`crates/raft-node/README.md`). It provides
 //!   the WAL, the network and the event loop.
 //! - **To drive `raft` or `zab` with your own I/O,** call [`Consensus::step`],
 //!   [`Consensus::deadline`] and [`Consensus::next`]. The documentation of each crate has an

@@ -1,6 +1,6 @@
 //! A complete Raft member for your own state machine.
 //!
-//! Implement [`StateMachine`], and start a [`Node`] in each process. `docs/raft-node.md` is the
+//! Implement [`StateMachine`], and start a [`Node`] in each process. `crates/raft-node/README.md` is the
 //! manual.
 //!
 //! ```no_run
@@ -78,5 +78,5 @@ pub use status::{Leadership, LeadershipWatch, Member, Progress, Status};
 pub use tokio;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/raft-node.md")]
+#[doc = include_str!("../README.md")]
 struct Manual;

@@ -16,7 +16,7 @@ mod status;
 
 #[test]
 fn manual_contains_the_examples() {
-    let manual = include_str!("../../../docs/raft-node.md");
+    let manual = include_str!("../README.md");
     assert!(manual.contains(include_str!("../examples/key_value.rs")));
     assert!(manual.contains(include_str!("../examples/election.rs")));
     assert!(manual.contains(include_str!("redb_store.rs")));

@@ -1,6 +1,6 @@
 //! Raft, as a pure function of messages and time.
 //!
-//! **To run a replicated service, use the `raft-node` crate** (`docs/raft-node.md`), which adds the
+//! **To run a replicated service, use the `raft-node` crate** (`crates/raft-node/README.md`), which adds the
 //! WAL, the network and the event loop. Use this crate directly to supply your own I/O.
 //!
 //! # Drive a member

@@ -1,7 +1,7 @@
 //! ZooKeeper's Fast Leader Election and Zab, as a pure function of messages and time.
 //!
 //! For a replicated service that does not need ZooKeeper's protocol, use the `raft-node` crate
-//! (`docs/raft-node.md`), which includes storage and networking.
+//! (`crates/raft-node/README.md`), which includes storage and networking.
 //!
 //! # Drive a server
 //!

@@ -1,4 +1,4 @@
-# The manual is docs/kubernetes.md. An unknown value is an error, except in a subchart: see docs/kubernetes-subchart.md.
+# The manual is docs/kubernetes.md. An unknown value is an error, except in a subchart: see docs/kubernetes.md#use-the-chart-as-a-subchart.
 
 # etcd or zookeeper. Defaults to etcd, except in a subchart with the alias zookeeper. Cannot be changed after the installation.
 product: ""
@@ -34,7 +34,7 @@ persistence:
 volumePermissions:
   enabled: false
 
-# Memory grows with the data: see docs/bench-etcd.md and docs/bench-zookeeper.md. Raise the CPU request for a busy cluster.
+# Memory grows with the data: see xtask/results/etcd.md and xtask/results/zookeeper.md. Raise the CPU request for a busy cluster.
 # There are no limits, because a throttled or killed member causes elections.
 resources:
   requests:
@@ -192,7 +192,7 @@ podSecurityContext:
   runAsGroup: 1001
   fsGroup: 1001
 
-# See docs/kubernetes-bitnami.md.
+# See docs/kubernetes.md#adopt-a-bitnami-release.
 adoption:
   # The release began with Bitnami's etcd chart before version 9. `helm upgrade` detects that, but `helm template` cannot.
   legacySelector: false

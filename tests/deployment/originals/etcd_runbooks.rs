@@ -1,7 +1,7 @@
 //! Runs etcd's runbooks for backups, membership and disaster recovery on a cluster that is hardened
 //! as SECURITY.md advises.
 //!
-//! The commands change only as docs/etcd/backup.md says in "Use TLS and authentication". URLs in
+//! The commands change only as docs/etcd/recovery.md says in "Use TLS and authentication". URLs in
 //! this file have the guide's ports.
 
 use super::manual::{Store, assert_store_eq, edge_case_data, etcd_config};

@@ -3,7 +3,7 @@
 //!
 //! The settings, the order of the steps, and the files and texts that are checked follow the
 //! installers' sources. Where an installer links Go etcd's libraries, Go's etcdctl stands in for
-//! them. docs/etcd/installers.md lists the versions.
+//! them. docs/etcd/setup.md lists the versions.
 
 mod bitnami;
 mod kubeadm;

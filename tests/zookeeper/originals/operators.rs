@@ -3,7 +3,7 @@
 //!
 //! Each has a shell file in `operators/` with the settings, start command, probes and hooks that
 //! its sources use. Where an operator links a client library, `quorate zk` stands in for it.
-//! docs/zookeeper/operators.md lists the versions.
+//! docs/zookeeper/setup.md lists the versions.
 
 mod pods;
 mod writer;

@@ -1,4 +1,4 @@
-//! Compares both products with the originals on a limited disk, and renders `docs/bench-disk.md`.
+//! Compares both products with the originals on a limited disk, and renders `xtask/results/disk.md`.
 
 use super::page::{Page, round};
 use super::{Better, Metric, QUORATE_ARGS, ROUNDS, Round, etcd, median, zookeeper};

@@ -136,7 +136,7 @@ pub(super) const PAGE: Page = Page {
          `QUORATE_GO_ETCD`\nnames. To run one workload, pass the arguments below its heading to \
          `quorate bench etcd`, with `--threads 4`, `--peer go`,\nor the `--endpoints` of an \
          existing cluster.\n\n![CPU time and memory of Go etcd and Quorate with four \
-         threads](bench-etcd.svg)\n",
+         threads](etcd.svg)\n",
     bars: &[(0, CPU), (1, CPU), (3, CPU), (4, CPU), (6, MEMORY)],
 };
 

@@ -1,4 +1,4 @@
-//! Renders a benchmark page for `docs/`, with one table per workload.
+//! Renders a benchmark page, with one table per workload.
 
 use super::floor::Floor;
 use super::{Baseline, Better, Comparison, ROUNDS, Round, Workload, chart, machine, median};

@@ -79,6 +79,6 @@ pub(super) const PAGE: Page = Page {
          zookeeper` regenerates this page. To run one workload, pass the arguments below its \
          heading to\n`quorate bench zookeeper --keep`, with `--threads 4` or `--peer java`.\n\n\
          ![CPU time and memory of Java ZooKeeper and Quorate with four \
-         threads](bench-zookeeper.svg)\n",
+         threads](zookeeper.svg)\n",
     bars: &[(0, CPU), (1, CPU), (2, MEMORY)],
 };

@@ -14,7 +14,7 @@
 //! | `nearby` | the guided search, from the states of the golden scripts |
 //! | `finding` | shrinking and printing |
 //!
-//! docs/VERIFICATION.md gives the bounds.
+//! tests/README.md gives the bounds.
 
 #![forbid(unsafe_code)]
 

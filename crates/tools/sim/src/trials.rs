@@ -142,7 +142,7 @@ fn check_serving<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bo
 
 /// Like [`check_serving`], where the requests may fill the backlog of the `stalled` leader, which
 /// then transfers its leadership. Only a write that was forwarded to it without a term, as to Go
-/// etcd, may fail (docs/failover.md). The next leader must serve all requests.
+/// etcd, may fail (docs/guarantees.md#failover). The next leader must serve all requests.
 fn check_serving_through_transfer<P: SystemUnderTest>(
     world: &mut World<P>,
     core: &[usize],

@@ -1,11 +1,11 @@
-//! Runs the simulator's commands in docs/VERIFICATION.md.
+//! Runs the simulator's commands in tests/README.md.
 //!
 //! Cargo builds a package's binary for the tests only if the package has an integration test. CI's
 //! search uses that binary.
 
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../../docs/VERIFICATION.md");
+const PAGE: &str = include_str!("../../../../tests/README.md");
 
 #[test]
 fn documented_commands_work() {

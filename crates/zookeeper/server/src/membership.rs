@@ -155,7 +155,7 @@ impl Memberships {
                     present = voter_ids(&configuration),
                     "membership changed: the previous membership also counts toward quorums. Keep \
                      removed servers running until the remaining ones serve with the new lines. If \
-                     the quorum is lost, start them again; see docs/identity.md"
+                     the quorum is lost, start them again; see docs/problems.md#keep-clusters-apart"
                 );
             }
         }

@@ -151,7 +151,7 @@ impl DataRepair {
         format!(
             "{}, and no peer sent a snapshot ({reasons}). All files are kept. After a temporary \
              read error, restart this member. Otherwise the repair needs one intact member that \
-             runs this release; see docs/etcd/repair.md",
+             runs this release; see docs/storage.md#repair-corrupt-etcd-storage",
             self.awaited.damage()
         )
     }

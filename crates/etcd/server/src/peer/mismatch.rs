@@ -94,7 +94,7 @@ impl TransportState {
             "it belongs to cluster {}, but this member belongs to cluster {:x}. The cluster id is \
              derived from the URLs in --initial-cluster and from --initial-cluster-token at a \
              member's first start. Compare these flags on both members, and check the address; see \
-             docs/identity.md",
+             docs/problems.md#keep-clusters-apart",
             header_text(headers, CLUSTER_ID).unwrap_or("(none)"),
             self.identity.cluster
         )

@@ -1,6 +1,6 @@
 //! The invariants, checked after every step. Each file covers one invariant or a related group.
 //!
-//! The numbering follows docs/VERIFICATION.md.
+//! The numbering follows tests/README.md.
 
 mod abandoned;
 mod commit;

@@ -86,7 +86,7 @@ async fn begin(connection: &mut Connection, path: &str) -> Result<String> {
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
             anyhow!(
                 "the server runs Java ZooKeeper; choose another with --servers, or use its admin \
-                 server as in docs/zookeeper/backup.md"
+                 server as in docs/zookeeper/recovery.md"
             )
         }
         error => interrupted(error),

@@ -342,7 +342,7 @@ impl PeerIdentities {
             });
             warn!(
                 "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the \
-                 server lines; see docs/identity.md"
+                 server lines; see docs/problems.md#keep-clusters-apart"
             );
         }
         io::Error::other(stranger)
