@@ -39,7 +39,7 @@ const PROGRAMS: [&str; 21] = [
     "zkServer.sh",
 ];
 
-/// README.md and the pages in docs/ and both operations guides, as (name, text). Names in docs/ are
+/// README.md and the pages in docs/ and its product directories, as (name, text). Names in docs/ are
 /// relative to it.
 pub fn pages() -> Vec<(String, String)> {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -59,33 +59,49 @@ pub fn pages() -> Vec<(String, String)> {
     pages
 }
 
-/// The pages of each operations guide that are run on a hardened cluster.
-const RUNBOOKS: [&str; 3] = ["backup.md", "membership.md", "disaster-recovery.md"];
+/// The pages of each product that are run on a hardened cluster.
+const RUNBOOKS: [&str; 2] = ["recovery.md", "membership.md"];
+
+/// The pages for both products whose commands run on the cluster of a product's setup page.
+const SHARED: [&str; 6] =
+    ["monitoring.md", "logs.md", "storage.md", "problems.md", "commands.md", "limits.md"];
 
 /// A product's runbooks as one text.
 pub fn runbooks(product: &str) -> String {
     RUNBOOKS.map(|name| page(&format!("{product}/{name}"))).concat()
 }
 
-/// The rest of a product's operations guide as one text, in the order of its table of contents,
-/// which must list every page.
+/// A product's other pages as one text, setup first, followed by its sections of the shared pages.
 pub fn guide(product: &str) -> String {
     let prefix = format!("{product}/");
-    let mut remaining: BTreeMap<String, String> = pages()
-        .into_iter()
-        .filter_map(|(name, text)| Some((name.strip_prefix(&prefix)?.to_owned(), text)))
-        .collect();
-    let index = remaining.remove("README.md").expect("guide has a README.md");
-    let row = Regex::new(r"(?m)^\| \[[^\]]+\]\(([\w-]+\.md)\)").expect("valid regex");
-    let mut text = String::new();
-    for row in row.captures_iter(&index) {
-        let listed = remaining.remove(&row[1]).expect("listed page exists");
-        if !RUNBOOKS.contains(&&row[1]) {
-            text += &listed;
+    let mut text = page(&format!("{prefix}setup.md"));
+    for (path, other) in pages() {
+        let name = path.strip_prefix(&prefix);
+        if name.is_some_and(|name| name != "setup.md" && !RUNBOOKS.contains(&name)) {
+            text += &other;
         }
     }
-    assert!(remaining.is_empty(), "docs/{product}/README.md does not list {:?}", remaining.keys());
-    index + &text
+    text + &SHARED.map(|name| sections(&page(name), product)).concat()
+}
+
+/// Returns the sections whose heading names `product`, with their subsections.
+fn sections(page: &str, product: &str) -> String {
+    let heading = Regex::new(r"^(#+) ").expect("valid regex");
+    let name = Regex::new(&format!(r"(?i)\b{product}\b")).expect("valid regex");
+    // The level of the outermost enclosing heading that names the product.
+    let mut selected_level = None;
+    let mut text = String::new();
+    for line in page.split_inclusive('\n') {
+        if let Some(level) = heading.captures(line).map(|found| found[1].len())
+            && selected_level.is_none_or(|selected| level <= selected)
+        {
+            selected_level = name.is_match(line).then_some(level);
+        }
+        if selected_level.is_some() {
+            text += line;
+        }
+    }
+    text
 }
 
 pub fn page(name: &str) -> String {
