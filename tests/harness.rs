@@ -13,6 +13,10 @@
 //! checkers directly. Either way, the cluster's ledger records every write of a [`Writer`].
 //!
 //! [`Nodes`] and [`Registers`] are the cluster and the workload of `raft-node`'s key-value example.
+//!
+//! No member may have a lost, duplicate or invented write. The harness also checks real-time order,
+//! locks, watches, service by a healthy majority, hashes, files and the backup. Clock steps and
+//! hung disks use `LD_PRELOAD`, and so do not affect Go.
 
 pub mod checkers;
 mod client;

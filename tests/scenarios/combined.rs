@@ -6,6 +6,11 @@
 //! | `QUORATE_FAULTS_SEED` | seed of the schedule | 1 |
 //! | `QUORATE_FAULTS_SECONDS` | time after which no new round starts | 600 |
 //! | `QUORATE_FAULTS_ONLY` | comma-separated parts of the names of the rounds to run | all |
+//!
+//! Each round injects a random pair of faults, on the leader, a follower or both, under all
+//! workloads. The members have ext4, XFS and btrfs, 256 MiB of memory and a backup to S3, which
+//! must pass its checks. A session, lease or watch may end only if its member is impaired, a link
+//! between two members is cut, or no healthy majority remains.
 
 use super::faults::schedule;
 use crate::harness::checkers::backup::BackupChecker;

@@ -2,6 +2,14 @@
 //!
 //! A seed determines the choices of a trial. Timing still varies the contents of the files, so a
 //! rerun may hit another block.
+//!
+//! A trial damages a random 4 KiB block on one or two of three real members, running or killed,
+//! under a light load. It flips a bit, or writes zeros, random bytes or another block. Every
+//! serving member's values are checked against the acknowledged writes, before and after a restart
+//! of all members. In between, Quorate's directories must pass `quorate verify`.
+//!
+//! The originals have different files, so their rates of failure are not directly comparable;
+//! `--files data` hits only logs, snapshots and data files.
 
 mod trial;
 

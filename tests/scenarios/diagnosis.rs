@@ -2,6 +2,9 @@
 //! their causes.
 //!
 //! Faults affect one follower or the leader, and only the other follower is queried.
+//!
+//! Neither may report a problem on a healthy cluster. The routes under `/quorate/` that need no
+//! authentication must reveal no key or client address.
 
 mod scene;
 

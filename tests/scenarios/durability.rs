@@ -3,6 +3,12 @@
 //! After a crash, the page cache outlives the process. The lossy test disk keeps unsynced writes in
 //! the process, so a kill loses them. A power cut loses the write cache of the disk under a real
 //! file system.
+//!
+//! A power cut keeps what was flushed, and a random part of the other 4 KiB blocks. It hits all
+//! members at once: under load, during a catch-up, a recovery, an election, a shutdown or a
+//! compaction, or with full disks. They must start unaided with every acknowledged write. The
+//! trials run on three members with ext4, XFS and btrfs, and on a single member with each, which no
+//! peer can repair. As a control, ext4 with `nobarrier` must lose writes.
 
 use crate::harness::checkers::{self, Checker};
 use crate::harness::report::Outcome;

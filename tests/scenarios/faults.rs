@@ -16,6 +16,13 @@
 //! | `QUORATE_FAULTS_SEED` | seed of the schedule | 1 |
 //! | `QUORATE_FAULTS_SECONDS` | time after which no new fault starts | 3,600 |
 //! | `QUORATE_FAULTS_ONLY` | comma-separated parts of the names of the faults to run | all |
+//!
+//! The harness's clients keep their own retry logic. Leases and sessions last 10 s.
+//!
+//! A write counts as lost if any server lacks it, which known bugs of Java can cause. To reproduce
+//! ZOOKEEPER-4925, inject `FullDisk/Follower`, `Kill/Leader`, `Restart/Leader` and `Kill/Follower`,
+//! in this order. `tests/zookeeper/originals/sync.rs` has the scenario for uncommitted writes,
+//! under both kinds of leader.
 
 pub mod schedule;
 mod side;

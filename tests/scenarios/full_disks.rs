@@ -1,4 +1,12 @@
 //! Clusters whose disks fill up. Each member has a small file system of its own.
+//!
+//! Three members have a 128 MiB tmpfs each, which needs root. A trial fills one disk or all under
+//! load. With one, writes through a balancer must continue, and its member must refuse connections.
+//! All members are then killed and must start on the full disks. Once the space is freed, writes
+//! must resume without a loss. The `disks` stage repeats this on real file systems, and the
+//! simulator also fills disks.
+//!
+//! `QUORATE_FULL_DISKS` sets the number of trials.
 
 use crate::harness::{
     Cluster, Disk, Fault, FileSystem, Keys, Load, Product, Spec, Writer, Writers, checkers,

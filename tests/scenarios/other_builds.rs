@@ -2,6 +2,12 @@
 //! `QUORATE_OTHER_BINARY`: an earlier release, or this one for another architecture.
 //! `cargo xtask prove upgrades architectures` provides them, and sets `QUORATE_OTHER_IS_SAME_RELEASE`
 //! for the latter.
+//!
+//! The scenarios move a cluster of each product from that build to this one: all at once after a
+//! kill, one member at a time, and by snapshot. They also run in reverse, where 0.4.0 must refuse
+//! an etcd directory without changing its data. Another scenario follows the documented rollback.
+//! Releases before 0.4.0 run only the upgrade after a kill. Every member must serve the same data
+//! and metadata as before.
 
 mod etcd;
 mod zookeeper;

@@ -109,7 +109,7 @@ impl Applier {
         log.shrink_cache(REPLICATED_CACHE_BYTES_MAX, replicated_upto);
     }
 
-    /// Panics unless base ≤ applied ≤ committed (VERIFICATION: 3, 8).
+    /// Panics unless base ≤ applied ≤ committed (invariants 3 and 8).
     pub(crate) fn check_committed(&self, log: &Log) {
         let committed = log.committed();
         assert!(log.base().index <= self.applied, "log compacted beyond the applied index");
@@ -122,7 +122,7 @@ impl Applier {
     }
 
     /// Panics if entries after `synced` are being applied, unless early apply is enabled
-    /// (VERIFICATION: 8).
+    /// (invariant 8).
     pub(crate) fn check_synced(&self, synced: u64) {
         let is_synced = self.applying.is_none_or(|upto| upto <= synced);
         assert!(is_synced || self.early_apply_bytes_max.is_some(), "applying unsynced entries");

@@ -47,7 +47,7 @@ impl Raft {
         let committed = self.log.committed();
         let synced = self.ctx.disk.synced();
 
-        // applied ≤ committed ≤ last (VERIFICATION: 3, 8).
+        // applied ≤ committed ≤ last (invariants 3 and 8).
         self.applier.check_committed(&self.log);
         assert!(committed <= last, "commit index {committed} exceeds last index {last}");
         assert!(synced <= last, "synced index {synced} exceeds last index {last}");
@@ -60,7 +60,7 @@ fn check_progress(ctx: &Context, log: &Log, replication: &Replication) {
         "progress map does not match the membership"
     );
     for (id, progress) in replication.followers() {
-        // VERIFICATION: 19.
+        // Invariant 19.
         assert!(
             progress.matched() < progress.next(),
             "{id}: match {} is not before next",

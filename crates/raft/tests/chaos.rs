@@ -75,7 +75,7 @@ impl Simulation {
         1 + self.rng.below(self.count)
     }
 
-    /// Checks the configuration of each new leader (VERIFICATION: 13). Quorums that are one change
+    /// Checks the configuration of each new leader (invariant 13). Quorums that are one change
     /// apart always intersect; those two changes apart may not.
     fn check_elections(&mut self) {
         for number in self.cluster.running() {

@@ -105,6 +105,59 @@
 //! pending write. Other messages are withheld in `disk` until their write is durable, so the driver
 //! can execute every output immediately.
 //!
+//! # ZooKeeper's protocol and the trait
+//!
+//! This section maps ZooKeeper's wire protocol to the inputs and outputs of [`Consensus`], which
+//! Raft also implements.
+//!
+//! ## Links
+//!
+//! ZooKeeper has two links per pair of servers, `LinkKind::{Election, Quorum}`; Raft has one. Zab
+//! requires FIFO links that fail as a whole, so no message from a link is delivered after its
+//! `Input::Disconnected`. As in Raft, `LinkLoss::Refused` shortens an election.
+//!
+//! ## Election (port 3888)
+//!
+//! | ZooKeeper | Trait |
+//! |---|---|
+//! | Notification | `Send`/`Receive` of `Message::Notification` with `Notification { state, vote, round }`. `Vote: Ord` is the election rule |
+//! | Notification timeout, backoff | `deadline()` and `Input::Timeout` |
+//! | finalizeWait | The same. It ends early after `Disconnected { link: Election, cause: Refused }` for every silent voter, except a leader that has just failed |
+//! | Poll (Quorate only) | A notification for which `is_poll()` is true. A transport that queues only the newest notification should queue polls separately |
+//! | Failure detection (Quorate only) | After `enable_failure_detector()`, the leader sends `Packet::HEARTBEAT`, and learners report it in `monitored_leader()`. `suspect_leader()` polls the voters. A driver that stops reading from peers calls `Zab::set_backpressure` |
+//! | LOOKING → FOLLOWING, LEADING, OBSERVING | `ChangeRole` with `Role::Follower { leader }`, `Role::Leader` or `Role::Learner { leader }`. LOOKING is `Role::Candidate` |
+//!
+//! ## Discovery and synchronization (port 2888)
+//!
+//! | ZooKeeper | Trait |
+//! |---|---|
+//! | A learner connects | `Output::Connect { link: Quorum }`, then `Input::Connected` |
+//! | FOLLOWERINFO, OBSERVERINFO | `Send`. acceptedEpoch is `HardState::epoch` |
+//! | LEADERINFO(newEpoch) | `Receive`, then `Persist { hard_state: epoch := newEpoch }`. ACKEPOCH waits until that ticket is `Persisted` |
+//! | ACKEPOCH | `Send`. currentEpoch is `HardState::current`, and the last zxid is a `Position` |
+//! | DIFF + PROPOSAL, COMMIT | The leader sends from memory, or from its log after `Fetch { reader: Peer }`. The learner emits `Persist { append }` |
+//! | TRUNC | The learner emits `Persist { append: Append { after, entries: [] } }` |
+//! | SNAP | The leader emits `SendSnapshot` with its latest durable snapshot. The learner receives `SnapshotArrived` and stages it |
+//! | NEWLEADER | After SNAP, the learner emits an atomic `InstallSnapshot { snapshot, entries }` and receives `Installed`. In all cases it then emits `Persist { hard_state: current := newEpoch, append }` under one ticket, which syncs the log before the epoch. The ACK waits for that ticket |
+//! | UPTODATE | `ChangeRole { epoch, Follower { leader } }` was already emitted. `Apply` outputs begin, and `serving()` becomes true |
+//!
+//! ## Broadcast
+//!
+//! | ZooKeeper | Trait |
+//! |---|---|
+//! | REQUEST | The follower's replica submits `SendSideMessage { to: leader, note: SideMessage::Request }`, and the leader emits `SideMessageReceived`. Its replica calls `StateMachine::prepare` with the zxid from `next()`, and submits `Propose`. Failed writes also get a zxid |
+//! | PROPOSAL, ACK | `Send`. The follower's ACK waits until its ticket is persisted |
+//! | COMMIT, INFORM | `Apply` |
+//! | PING with touched sessions | The protocol generates heartbeats. Sessions travel as `SendSideMessage`/`SideMessageReceived` with `SideMessage::Sessions` in the next PING response, and reach the leader's `StateMachine::on_session_message` |
+//! | REVALIDATE and its response | `SendSideMessage`/`SideMessageReceived` with `SideMessage::Sessions`. The leader logs the session's move, which it gets from `StateMachine::take_session_request` |
+//! | SYNC | `Input::Read`, then `ReadReady`. A follower sends SYNC and waits for the response. The leader waits for outstanding proposals, and for a quorum to confirm its leadership |
+//! | Observer master | `Zab::with_observing`. An observer's `Connect`, `Role::Learner` and `observer_master()` refer to a follower. The follower's driver listens while `is_observer_master()` is true. The protocol relays all traffic without involving the follower's replica |
+//! | Session expiry | `StateMachine::due` on the leader, replicated as closeSession. While `Consensus::keeps_sessions_alive` is true, the replica touches all of `StateMachine::session_timeouts` |
+//! | zxid rollover | `next()` returns `None` when the counter is exhausted, and the leader steps down |
+//!
+//! `StateMachine::lead` restarts session timers in a new epoch. `on_step_down` discards state that
+//! was prepared against outstanding changes.
+//!
 //! # Source layout
 //!
 //! | Module | Purpose |
@@ -132,6 +185,30 @@
 //! | `transfer` | leadership transfer on request |
 //! | `decision`, `reason` | decision events and their reasons |
 //! | `invariant` | single-server invariants |
+//!
+//! # Differences from Java
+//!
+//! COMPATIBILITY.md has those that affect a migration. These are the others:
+//!
+//! | | Java 3.9.3 | Quorate |
+//! |---|---|---|
+//! | The leader is unreachable or hung | Followers wait for `syncLimit` or `initLimit` | They leave as soon as a quorum suspects it. An established Java leader keeps `syncLimit` |
+//! | The leader's followers are silent | It steps down after `syncLimit` | After 2 s with `tickTime=2000`. Java followers keep `syncLimit` |
+//! | The leader votes in a new election, or its election port refuses connections | Followers wait for `syncLimit` or `initLimit` | Followers leave after one tick of silence |
+//! | The best candidate reaches some voters, but no quorum | Is elected repeatedly, and never leads | Withdraws, so that Quorate servers elect another whose log is as recent as a quorum's. A Java candidate still blocks the election |
+//! | The best candidate's quorum port is blocked | Is elected repeatedly, and never leads | Withdraws after 2 s. Quorate voters also give up on a Java candidate |
+//! | A server considers itself elected, but its voters elect another | It and its followers wait for `initLimit` | If it received their votes and no quorum connects, it restarts the election after half a second |
+//! | A peer sends a worse vote in the same election round | No reply | Replies with the better vote, which the peer may have missed |
+//! | A server finds no leader | Resends its vote with a backoff of up to `fastleader.maxNotificationInterval` | Also polls its peers, at least every 750 ms at `tickTime=2000`. Java logs a poll as a notification of round 0 |
+//! | A server joins a leader of an earlier round, and cannot connect | Repeats its round, and ignores a leader that its first vote elected | Votes in a new round |
+//! | A learner's disk is slow | A follower is dropped if an ACK is `syncLimit` late. An observer queues without limit | It stays while its disk makes progress and it lags by less than 128 MiB (observer: 256 MiB) |
+//! | A follower joins while writes are uncommitted | Sends them before NEWLEADER. A Java 3.8.0 follower then fails, retries, and may log them twice (ZOOKEEPER-4394) | Sends them after NEWLEADER |
+//! | Transactions from the leader | Up to `jute.maxbuffer` | Up to that or 64 MiB, whichever is larger |
+//! | `reconfig` needs a follower that has just become an observer | Accepted, and may never commit | NEWCONFIGNOQUORUM |
+//! | A server joins during an uncommitted `reconfig` | Announces the new membership as committed, which can lose acknowledged writes | Waits for the commit, but adopts a later membership that peers announce during an election |
+//! | `reconfig` after data directories were restored | Ignored while its zxid is below the membership's version | Takes effect: a Quorate leader starts an epoch above that version |
+//! | No observer master is available | The observer retries forever | It connects to the leader after `initLimit`, or at once if a pending `reconfig` makes it a voter |
+//! | An observer is ahead of its observer master | The follower truncates the observer's log | A follower waits until it has caught up. An observer leaves a Java follower that would truncate its log |
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -4,6 +4,11 @@
 //! The test looks for stalls, and is not a benchmark. A stall in the protocol repeats, and a lack
 //! of CPU time does not, so a row fails only if it fails on new clusters in every attempt. A wrong
 //! response fails the test at once.
+//!
+//! The steps are pipelined writes and reads, a write to a watched key, two events in a row, a 500
+//! kB value, 12 s of idleness, and the loss of the leader while the clients use a follower. A step
+//! fails if it takes ten times as long as on the original, and at least 5 s. A client fails after
+//! three such attempts, or at its first wrong response.
 
 mod driver;
 mod libraries;

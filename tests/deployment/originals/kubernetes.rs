@@ -1,5 +1,14 @@
 //! A real Kubernetes control plane on Quorate, in both of kubeadm's topologies. Run with
 //! `cargo xtask prove kubernetes`.
+//!
+//! There is no kubelet or container runtime: the test runs the commands and probes of kubeadm's
+//! manifests itself.
+//!
+//! | Topology | Checks |
+//! |---|---|
+//! | Stacked etcd | kubeadm adds and promotes two learners, removes a member, and joins its host again |
+//! | External etcd | kubeadm sets up the members, and its preflight accepts their version |
+//! | Both | Deployments and garbage collection; paginated, streaming and cached lists; conflicts; compaction; event expiry; complete watches through two leader kills; backup, and restore under a running API server |
 
 mod namespace_recovery;
 mod workload;

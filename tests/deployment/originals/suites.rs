@@ -3,6 +3,12 @@
 //! Each suite has a network namespace, because several use fixed ports. With
 //! `QUORATE_SUITES_ON_ORIGINALS` set, the suites run on Go etcd and Java ZooKeeper instead, which
 //! shows whether a failure is Quorate's.
+//!
+//! go-zookeeper's `FLWSrvr` expects an older date format in the response to `srvr`, and fails on
+//! Java 3.9.3 as on Quorate. Its tests wait for their servers with this function, so the stage
+//! changes the format in the library.
+//!
+//! An unexpected failure, an unexpected pass or too few passes fail the stage.
 
 mod runner;
 

@@ -4,6 +4,9 @@
 //! - `calls`: puts, deletes, ranges and transactions on a few keys;
 //! - `holders`: leases that are renewed, revoked or abandoned;
 //! - `watchers`: watches that switch between members.
+//!
+//! The history must be linearizable. Each watcher receives every event once and in order, across
+//! members. No lease ends before its TTL, unless a Go leader was deposed meanwhile.
 
 mod calls;
 mod context;

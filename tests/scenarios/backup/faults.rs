@@ -1,6 +1,16 @@
 //! The backup under every fault of the harness. A fault of one member affects each in turn, and so
 //! also the uploader and the leader. `QUORATE_FAULTS_ONLY` selects faults by comma-separated parts
 //! of their names.
+//!
+//! Both products archive their writes to a directory and to SeaweedFS. After each fault:
+//!
+//! - The archive has no gap, `verify` passes, and the verdict has no backup problem.
+//! - `--latest` and two random points restore to exactly the clients' records.
+//! - A restore by time is right to within 1 s, or 3 s under a clock fault, or fails and names the
+//!   nearest points. Most must succeed.
+//!
+//! The same checks follow a rolling upgrade from 0.4.0 and its rollback, under load. The originals
+//! must also start from a restored point.
 
 use crate::harness::checkers::backup::BackupChecker;
 use crate::harness::damage::Files;

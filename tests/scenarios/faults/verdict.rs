@@ -3,6 +3,15 @@
 //! A broken guarantee fails at once, whatever the original does. Harm fails if it recurs under a
 //! fault that never causes it on the original. Much harm depends on a race or on a busy machine, so
 //! a fault with such harm is repeated.
+//!
+//! A lost write, a wrong value, an order violation and a second lock holder are broken guarantees.
+//! An expired session is harm. Stalls are only reported. Three cases do not fail the run:
+//!
+//! - In the mixed cluster, the client's own member is an original and has the fault.
+//! - In the mixed cluster, Curator loses its session in an outage of over 16 s that the original
+//!   has too. Quorate could prevent that only by risking two lock holders.
+//! - The client of an isolated member loses its session, and keeps it on the original only because
+//!   no leader exists to expire it.
 
 use super::side::Side;
 use crate::harness::report::{FAULTY_MEMBER, FAULTY_ORIGINAL, Finding, Outcome, Report};

@@ -12,6 +12,15 @@
 //! accepts (`head`), and libraries reset the stream or close the connection before the application
 //! sees the request. They also spawn a task per call and re-encode the same headers for every
 //! response.
+//!
+//! These exceptions to RFC 9113 are deliberate:
+//!
+//! | Exception | Reason |
+//! |---|---|
+//! | An invalid preface gets an HTTP/1.1 400 response | The port also serves HTTP/1.1 |
+//! | A gRPC call may lack `:scheme` or the path's leading slash, and may have any `te` or `content-length`, and connection-specific headers other than `connection` | Go's gRPC accepts them |
+//! | The syntax of `:authority` is not checked | etcd's clients send URLs and endpoint lists there |
+//! | DATA and HEADERS on a closed stream are ignored if the server has reset that stream or a later one | They may have been in flight, and closed streams keep no state |
 
 #![forbid(unsafe_code)]
 

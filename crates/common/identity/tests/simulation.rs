@@ -3,6 +3,13 @@
 //! servers, and the invariants concern the replicated data.
 //!
 //! `QUORATE_IDENTITY_SEEDS` sets the number of seeds, and `QUORATE_IDENTITY_FIRST_SEED` the first.
+//!
+//! No foreign write or membership may enter a cluster, no acknowledged write may be lost, and true
+//! peers must accept each other.
+//!
+//! The identity checks are real; replication and etcd's headers are modeled. The model omits wrong
+//! connections that neither end can recognize, and the loss of a volume before all members have
+//! stored the cluster's identity.
 
 mod handshake;
 mod replication;

@@ -3,6 +3,21 @@
 //! records and size changes fall between any two.
 //!
 //! `QUORATE_POD_SEEDS` sets the number of seeds, and `QUORATE_POD_FIRST_SEED` the first.
+//!
+//! The invariants are:
+//!
+//! - No cluster is bootstrapped while a voter has data, and no two clusters have a leader.
+//! - No voter with its data is removed below the desired size, and no server runs in the place of
+//!   one that lost its data.
+//! - The StatefulSet deletes no voter's pod.
+//! - No recovery happens while a quorum is possible.
+//! - A stuck joiner blocks no other repair, and a connected voter that reports leaves the Service
+//!   before it is removed.
+//! - When the faults end, all pods become ready if the operator does what their messages say.
+//!
+//! The model also restores snapshots of earlier memberships, and returns volumes after recoveries.
+//! That suspends the first four invariants; `invariants.rs` lists the cases in which two clusters
+//! may then admit clients.
 
 mod cluster;
 mod invariants;

@@ -21,6 +21,26 @@
 //! case.
 //!
 //! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
+//!
+//! # Differences from Go etcd
+//!
+//! COMPATIBILITY.md has those that affect a migration. These are the others:
+//!
+//! | | Go etcd 3.5.16 | Quorate |
+//! |---|---|---|
+//! | Has nested puts during a NOSPACE alarm | Applied (rejected since 3.5.33, 3.6.14 and 3.7.1) | Rejected on all members. If a Go member received it, that member's release decides |
+//! | Past start revision | First event within 100 ms | First event immediately |
+//! | The member receives a snapshot | Watchers resume from their last event. Idle ones are canceled if that revision was compacted | Watchers, even idle ones, resume from the last revision they were synced to |
+//! | A watcher canceled by compaction | Keeps its ID and blocks the stream's progress requests until the client also cancels it | Is removed |
+//! | Log entries that preserve a lease's remaining time | None by default | An occasional one for a lease without keep-alives. None for a TTL of up to 15 minutes that is renewed every third of the TTL |
+//! | Permissions during an alarm | Not checked by members that were running before the alarm, so any client can change users and delete keys | Checked by the receiving member, as in 3.5.36. What an older Go member accepts is applied by all |
+//! | A password in an etcd 3.4 log entry | Each member computes its own hash, with `--bcrypt-cost` | All Quorate members compute the same hash, with cost 10 |
+//! | CORRUPT | etcd 3.5 rules | etcd 3.6 rules: names the members that differ from a majority, or member 0 if there is no majority |
+//!
+//! | | Go etcd 3.6.14 | Quorate |
+//! |---|---|---|
+//! | A transaction has both a failing range and a failing put | Returns the error of the first | Returns the put's error, as in 3.5 |
+//! | `RangeStream` with a sort target but no order | etcd 3.7 sorts each chunk separately, and can then repeat keys | The merged chunks equal the `Range` response |
 
 #![no_std]
 #![forbid(unsafe_code)]

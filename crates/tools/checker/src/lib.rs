@@ -36,7 +36,7 @@
 //! Public fields are only for reading. To fork a cluster, call [`SharedChecker::fork`], clone each
 //! core, and call [`CheckedCore::attach`] on the clone.
 //!
-//! See tests/README.md for the invariants.
+//! [`Invariant`] lists the invariants.
 
 #![forbid(unsafe_code)]
 

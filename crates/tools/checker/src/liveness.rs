@@ -3,6 +3,25 @@
 //! A set that must recover has to elect a leader, and then complete a write and a read at each of
 //! its members that belongs to the resulting membership. The rule uses only what the set itself
 //! knows, because it cannot learn anything from the others.
+//!
+//! A set of members must recover if it contains a quorum of the latest membership that it knows to
+//! be committed, and of every later one that it has logged. The explorer repairs only that set. The
+//! others are isolated, only send, only receive, are paused, have stalled disks, cannot replicate,
+//! or reach only one member of the set. Within 30 election timeouts (ZooKeeper: `syncLimit`), each
+//! member of the set must complete a write and a read without a retry.
+//!
+//! An exception to a check needs a minimal trace among the golden scripts, and a row here:
+//!
+//! | Limit | Trace |
+//! |---|---|
+//! | If no survivor knows that a membership change is committed, the old quorum is needed too | `promotion_needs_the_old_quorum_until_a_survivor_knows_its_commit` |
+//! | Go members exchange no commit index. With them, no leader is elected if a removed leader has the longest log, alone knows of the commit, and is needed for its vote | `removed_go_leader_with_the_longest_log_blocks_the_election` |
+//! | In a partial partition, a ZooKeeper server that cannot see its leader's quorum does not join, as in Java. The others serve | `server_that_cannot_see_the_leaders_quorum_stays_looking` |
+//! | A ZooKeeper server that is added while all voters that it knows are down does not find the leader, as in Java. The others serve, and an election brings it in | `added_server_that_knows_no_running_voter_joins_in_an_election` |
+//! | Without Pre-Vote, a member that cannot hear the leader disrupts it, so such members are isolated | `without_prevote_a_member_that_only_sends_disrupts` |
+//! | An observer that is repaired from a lagging observer master has fewer transactions than before, until it catches up. No quorum counts on it | `observer_is_repaired_from_a_lagging_master` |
+//!
+//! A member that has lost entries counts only if an intact voter of the set has them.
 
 use consensus::{Configuration, NodeId, Position};
 

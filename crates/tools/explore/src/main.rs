@@ -14,7 +14,26 @@
 //! | `nearby` | the guided search, from the states of the golden scripts |
 //! | `finding` | shrinking and printing |
 //!
-//! tests/README.md gives the bounds.
+//! # Bounds
+//!
+//! | Mode | Schedules | Bounds |
+//! |---|---|---|
+//! | `exhaustive` | All that deviate from a scenario's normal schedule. States are never merged | Eight scenarios per protocol, of 9 to 31 actions, with fixed timers. CI tries each single deviation |
+//! | `guided` | Random ones with the production's timers, resumed from rarely seen states | Three to five processes; 400 runs per cluster, of at most 240 actions. CI searches 300 clusters per protocol |
+//! | `nearby` | As `guided`, but from the states of the golden scripts, and so near the past faults | 400 runs per script with default safety settings, unless a comment begins with `Not explored:`. Each of its states is checked for liveness |
+//!
+//! A deviation loses, delays, repeats or reorders a message; cuts a link; crashes, pauses or
+//! corrupts a member; delays its disk or its replica; or reports a false verdict of the failure
+//! detector. It can also be a write, a read, a canceled call, a transfer, a snapshot or a
+//! membership change.
+//!
+//! On one core, the guided search reaches about 27,000 states and 2,300 liveness checks per second
+//! for Raft, and 18,000 and 1,400 for Zab. A state is the result of an action, which may consist of
+//! many protocol steps. `guided --for 600` prints these rates; divide by its share of the core.
+//!
+//! Some members imitate the originals. They lack Quorate's extensions of the messages, a Go leader
+//! reuses a follower's ReadIndex context (etcd issue 20418), and a Java leader omits a transaction
+//! from its DIFF (ZOOKEEPER-4925). They keep Quorate's rules for rivals and withdrawal.
 
 #![forbid(unsafe_code)]
 

@@ -3,6 +3,9 @@
 //! Most of these states last for a round trip or a sync, while random faults come about once a
 //! second. Each seed selects some states and some kinds of faults. The faults are short, so that
 //! the cluster soon reaches the next such state.
+//!
+//! `cargo xtask sim` prints how often each state was reached and hit. A search of an hour or more
+//! sets `--require-coverage`.
 
 use crate::chaos::format_paths;
 use crate::disk::{DiskFault, SimDisk};

@@ -1,4 +1,16 @@
 //! The kinds of faults, with their names and counts.
+//!
+//! Each seed enables a random subset of the faults, corrupts or wipes at most a minority, and
+//! leaves at least one intact copy of committed data. All, some or none of the members run the
+//! failure detector, whose probes cross the simulated network.
+//!
+//! A Raft member's disk is put back to a copy only if every other member has a later record of it,
+//! and the member is not told. The simulator does so with a fixed membership and without etcd's
+//! data file. The explorer also wipes disks, and changes the membership.
+//!
+//! A Raft member is not told that its WAL is corrupt or lacks a segment. It runs the server's
+//! repair, and must either report lost entries or still have everything that it synced. A corrupt
+//! majority is covered by golden scripts and server tests.
 
 use std::fmt;
 

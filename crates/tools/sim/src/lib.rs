@@ -31,7 +31,7 @@
 //! The `SystemUnderTest` trait covers everything protocol-specific: settings, links and storage. It
 //! is implemented in `on_raft` and `on_zab`. The [`checker`] crate has the protocols' invariants.
 //!
-//! See tests/README.md for the invariants and the faults.
+//! tests/README.md lists what is not simulated.
 
 #![forbid(unsafe_code)]
 

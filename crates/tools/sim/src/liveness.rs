@@ -4,6 +4,10 @@
 //!
 //! Members outside the core are down, paused, isolated, send-only or receive-only. They must not
 //! disrupt the core, which basic Raft does not guarantee.
+//!
+//! The core is healed even during a `reconfig` or a repair. A rolling restart heals all servers. A
+//! member must also catch up from behind the retained log. With Raft, writes continue meanwhile,
+//! and it may use at most one snapshot.
 
 use crate::chaos::Phase;
 use crate::disk::FailureCause;

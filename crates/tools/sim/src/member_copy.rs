@@ -7,6 +7,9 @@
 //! violations that they cause in members.
 //!
 //! Copies use a separate RNG, so a run is unaffected by them unless a member accepts one.
+//!
+//! A copy of a member contacts a Zab leader only while the original is connected to it. Without
+//! that connection, the leader cannot tell the copy from a relocated server.
 
 use crate::fault::Fault;
 use crate::members::Members;

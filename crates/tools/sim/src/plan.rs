@@ -1,4 +1,15 @@
 //! Derives the plan of a run from its seed: fault kinds, fault rate and member settings.
+//!
+//! Seeds vary the election timeout, the round-trip time, Pre-Vote and the cluster size. Without
+//! Pre-Vote, a returning member can disrupt the leader, so those seeds leave no member partially
+//! connected. Some seeds add:
+//!
+//! - **Separate threads** for the protocol and the replica (`member_queues.rs`).
+//! - **Membership changes** during faults (`on_raft/operator.rs`).
+//! - **Re-bootstrap.** A quorum's disks are replaced, and a second cluster bootstraps on them, on
+//!   the same network. No message may cross between the clusters (`HistoriesNeverMix`), and the old
+//!   data must survive. A member can detect a replaced disk only for a peer that it has seen, so a
+//!   quorum is replaced only if the others have seen all of it.
 
 use crate::fault::Fault;
 use crate::feature::Feature;

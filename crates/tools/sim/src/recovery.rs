@@ -3,6 +3,12 @@
 //! After random faults and with random timers, only loose bounds hold. This scenario therefore has
 //! its own cluster, with the default settings of the product. Each bound is the time until a
 //! client's write is acknowledged.
+//!
+//! With the failure detector, writes must resume within 0.5 s after the leader dies or is isolated,
+//! and within 3.5 s after a hang or a partial partition, plus an allowance for latency. In a
+//! partial partition, Raft gets another 0.75 s, because a leader waits longer for its quorum after
+//! packet loss. A split vote gets none. A packet loss of 10% must cause no election. A run with
+//! `--off` omits this scenario, because the bounds need all mechanisms.
 
 use crate::chaos::format_paths;
 use crate::fault::Fault;

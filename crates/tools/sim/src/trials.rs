@@ -1,5 +1,9 @@
 //! Runs a sequence of disruptions against the healed core. Only one of them requires a leader
 //! change.
+//!
+//! Pauses, failed links and slow disks must not change the leader if no other could do better. If
+//! only the Raft leader's disk hangs, writes must continue, and it must be replaced. Only a write
+//! that was forwarded without a term may fail in that transfer.
 
 use crate::system_under_test::SystemUnderTest;
 use crate::topology::{BlockedPaths, shuffle};

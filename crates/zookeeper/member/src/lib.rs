@@ -32,6 +32,21 @@
 //! other clients are served in between. A transaction is never split: closing a session deletes all
 //! its ephemeral nodes at once. Its watch events are then streamed (`backlog`), and later
 //! writes wait for the watchers that read them (`pacing`).
+//!
+//! # Differences from Java
+//!
+//! COMPATIBILITY.md has those that affect a migration. These are the others:
+//!
+//! | | Java 3.9.3 | Quorate |
+//! |---|---|---|
+//! | `node_*_watch_count` for a client with several watches that one change triggers | Counts it once among the data watches | Counts each watched path |
+//! | The cxid of a logged transaction | The client's xid. A client that reuses it on another server can get the reply to its earlier write | A number that the client's server assigns |
+//! | Header zxid of a read, with multiple threads | The latest | May briefly omit another session's write that did not change the node. It never decreases within a session |
+//! | Read-only mode | Requires `localSessionsEnabled` | Works without it, after a short delay |
+//! | What keeps a session alive | Requests and pings | Also waiting for the server, and reading replies |
+//! | Local sessions on a leader change | Expire | Survive if the client reconnects to the same server in time, unless that server needs the leader's snapshot |
+//! | A `multi` creates an ephemeral node in a local session without upgrading | EPHEMERALONLOCALSESSION from the leader, SESSIONEXPIRED from other servers | EPHEMERALONLOCALSESSION |
+//! | A client reconnects to the same server with a wrong password | Its earlier connection is closed | The earlier connection stays open |
 
 #![no_std]
 #![forbid(unsafe_code)]

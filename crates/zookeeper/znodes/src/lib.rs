@@ -20,6 +20,21 @@
 //! the events of the transactions that it applies.
 //!
 //! The crate is `no_std`, but its checksum library uses `std` to detect CPU features.
+//!
+//! # Differences from Java
+//!
+//! COMPATIBILITY.md has those that affect a migration. These are the others:
+//!
+//! | | Java 3.9.3 | Quorate |
+//! |---|---|---|
+//! | A TTL node is modified, or a container is recreated, between the expiry scan and the deletion | Deleted | Kept |
+//! | With `emulate353TTLNodes`, a TTL from 3.5.3 exceeds 34 years | Keeps its low 40 bits, so the node expires early | Expires after 34 years |
+//! | A TTL flag without `createTTL` in a `multi` | MARSHALLINGERROR | BADARGUMENTS for that operation |
+//! | Warnings for exceeded quotas | Only with `enforceQuota=true` | Always |
+//! | Characters above U+FFFF in ACLs | Written as a surrogate pair, and read back as two U+FFFD | Preserved |
+//! | IPv6 addresses in ACLs | Rejected (accepted since 3.9.4) | Accepted |
+//! | `reconfig` with whitespace, a control character, a bracket or a backslash in a host | Not checked | BADARGUMENTS |
+//! | A version is incremented from -2 | -1, which matches any version (fixed in 3.10) | 0 |
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -1,6 +1,43 @@
 //! The invariants, checked after every step. Each file covers one invariant or a related group.
 //!
-//! The numbering follows tests/README.md.
+//! Comments and failure reports cite them by [`Invariant::number`]. Only the golden scripts check
+//! number 18: a leadership transfer has one target, finishes in time, and drops no proposal
+//! silently.
+//!
+//! # Quorate's extensions
+//!
+//! A broken extension may cause a visible fault only after several more. So the step that breaks it
+//! is checked directly. Invariants 11 and 12 cover bound reads, polls, overlapping rounds, lease
+//! reads and ZooKeeper's `sync`.
+//!
+//! | Extension | Checked at each step |
+//! |---|---|
+//! | Shared commit index, early apply | Invariants 8 and 17. The commit of an applied membership change is written |
+//! | Early elections, rivals | A campaign has a quorum of pre-votes, or a transfer |
+//! | Voting after lost entries; ZooKeeper's repair | The member supports no history that ends before the lost one |
+//! | Resubmitted and canceled writes | No write is committed twice, or submitted after its call has ended |
+//! | Early finalize, withdrawal, the vote for a successor | They only choose who attempts discovery. An established leader has every committed entry |
+//! | SNAP for a Java server | It gets no TRUNC of an earlier epoch's transactions once a later epoch has committed one |
+//!
+//! # Zab
+//!
+//! Raft invariants 3 to 8, 10, 17, 20 and 21 apply, with epochs as terms, and so do those that
+//! [`Invariant`] marks as Zab's. In addition:
+//!
+//! - Each epoch has at most one established leader. When it is established, it has all committed
+//!   entries, and a quorum has persisted its currentEpoch and initial history.
+//! - acceptedEpoch and currentEpoch never decrease, and currentEpoch ≤ acceptedEpoch. They are
+//!   synced before LEADERINFO, ACKEPOCH and the ACK of NEWLEADER.
+//! - During a membership change, by restarts or by `reconfig`, a committed entry is on a quorum of
+//!   an active membership, and no two histories are committed concurrently. A `reconfig` needs a
+//!   quorum of both memberships, and no server treats an uncommitted one as committed.
+//! - Rolling restarts remove up to half of the voters under any fault. The explorer also removes a
+//!   majority, with faults once that majority has seen the new membership.
+//! - An observer master relays only committed entries.
+//! - Snapshots, log files and `currentEpoch` are damaged or removed, sometimes on a majority. The
+//!   server then recovers all its synced data, or knows an upper bound of it and reports no less in
+//!   ACKEPOCH. It neither leads nor serves until it has its committed entries again.
+//! - A counter overflow starts a new epoch.
 
 mod abandoned;
 mod commit;
@@ -37,17 +74,35 @@ pub enum Invariant {
     /// on.
     SyncBeforeAck,
     /// A leader commits by counting replicas only for entries of its current term (§5.4.2).
+    ///
+    /// It counts itself only after it has synced them. This is checked only at the first member
+    /// that commits an entry, because a leader may learn an earlier term's commit from a peer.
     CommitCurrentTermOnly,
     /// A result reported to a client survives every fault that the protocol must tolerate.
     ResponsesAreDurable,
     /// A linearizable read reflects everything committed before it arrived. Each attempt uses a
     /// unique context.
+    ///
+    /// In Raft, a quorum has sent a confirmation since the read arrived, each voter in its own
+    /// term. A ZooKeeper sync needs a quorum's evidence of its epoch in the same way. A keep-alive
+    /// that a follower confirms was renewed by the latest leader to have started its timers, and
+    /// not after a revocation.
     ReadsAreFresh,
     /// While a member serves lease reads in a term, no later term has a leader.
+    ///
+    /// This holds within the configured clock drift. Except in a transfer, a member casts no vote
+    /// within a lease that it has granted, even after a restart.
     LeaseHasOneLeader,
     /// Any two quorums of concurrently active configurations intersect.
+    ///
+    /// The rules behind this are checked directly: a leader appends a change only after committing
+    /// an entry of its term and applying the previous change; a member that logs a change persists
+    /// that the previous one is committed; it applies committed changes before it campaigns; and
+    /// its configuration always matches its applied entries.
     ConfigurationsOverlap,
     /// Learners never campaign, but do respond to vote requests.
+    ///
+    /// They never count toward a quorum.
     LearnersRespondToVotes,
     /// A member that cannot reach a quorum, or whose log is behind, raises no other member's term.
     NoDisruptiveTerms,
@@ -55,6 +110,8 @@ pub enum Invariant {
     /// with a quorum.
     CheckQuorum,
     /// A snapshot is installed atomically and never replaces newer state.
+    ///
+    /// No snapshot or flush is ahead of the member's synced log.
     SnapshotIntegrity,
     /// A follower's match index is below its next index, within the leader's log, and monotonic
     /// within a term.
@@ -64,6 +121,9 @@ pub enum Invariant {
     /// No proposal is applied twice.
     AppliedOnce,
     /// A member that lost synced data does not vote as if it had never acknowledged that data.
+    ///
+    /// A member whose WAL lost entries neither campaigns with, nor votes for, a log that ends
+    /// before them.
     AbstainAfterDataLoss,
     /// Each operation takes effect atomically between its invocation and its response.
     Linearizability,
@@ -115,6 +175,9 @@ pub enum Invariant {
     /// Requests that the index can serve read no values.
     NoUnneededValueReads,
     /// No lease expires within its TTL of the last acknowledged keep-alive.
+    ///
+    /// Across leaders, this is checked only within the allowed clock drift, with a tolerance of
+    /// twice that drift.
     NoEarlyLeaseExpiry,
     /// Only a leader revokes expired leases, and only in its own term.
     LeasesExpireInLeaderTerm,
@@ -151,7 +214,7 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// The number in VERIFICATION.md; 0 for invariants without one.
+    /// The number that comments and failure reports cite; 0 for invariants without one.
     pub fn number(self) -> u8 {
         match self {
             Invariant::OneLeaderPerTerm => 1,

@@ -1,4 +1,51 @@
 //! Zab as the system under test: settings, connections and storage.
+//!
+//! Each client uses one server, which serves only in the broadcast phase and rejects clients that
+//! have seen a later zxid. Writes are linearizable, and so are reads after SYNC, even on a deposed
+//! leader. Other reads may be stale, but are valid and monotonic per client.
+//!
+//! The liveness deadline is 10 × (syncLimit × tick + the maximum notification interval), which
+//! allows several failed elections. If the healed set had a leader that then ran out of zxids, the
+//! next election has its own deadline.
+//!
+//! # The ZooKeeper stack
+//!
+//! `--stack zookeeper` runs the production tree, wire format and connection code. Its clients
+//! pipeline requests, read late, switch servers, reuse xids and abandon sessions. `Invariant` has
+//! the rules for session expiry, watches, reads, TTL and container nodes, local sessions and
+//! read-only mode. In addition:
+//!
+//! - Each node's version equals its number of committed writes.
+//! - Servers at the same zxid have the same tree, sessions and ephemeral nodes, even after fuzzy
+//!   snapshots, SNAP and replay. Their digests match.
+//! - An ephemeral node lives exactly as long as its session.
+//! - A reply belongs to its own request, even if an earlier connection has used the same xid.
+//! - No request is applied after its session has closed.
+//! - A write that a client left on an abandoned connection is never applied after its session's
+//!   later writes or syncs, even across an election. Nor is it applied after the same server has
+//!   sent the session a later reply (`FifoClientOrder`).
+//! - A server sends nothing to a session more than a third of its timeout after the server's leader
+//!   was replaced. Without clock faults, it sends nothing to a busy client whose expiry is
+//!   committed (`OneLockHolder`).
+//! - In some seeds, one server behaves like Java. Its clients must keep the guarantee that Java
+//!   gives them against early session expiry.
+//! - Responses are in request order, with non-decreasing zxids per session. A session reads its own
+//!   writes: its private nodes have the expected versions, and its ephemeral nodes exist while it
+//!   is connected.
+//!
+//! A separate model executes every request that a leader prepares, including those that are later
+//! discarded. Results, ACL decisions and watch events must match it.
+//!
+//! # Limits
+//!
+//! - TCP does not lose, duplicate or reorder data, so whole connections fail instead.
+//! - Files are damaged only after `quorate.synced` is durable (the limit of detection), and
+//!   `acceptedEpoch` never. A run that ends without an intact quorum omits the checks after the
+//!   run.
+//! - At most a minority is wiped or put back to a copy, and only once the other voters have stored
+//!   a record of it. No copy of a server runs meanwhile. Other runs use `db.autocreate=false`
+//!   instead, and keep the wiped server down for twice `syncLimit`.
+//! - A restore is simulated only without `--stack`, where the state machine is a simple map.
 
 mod blocked_port;
 mod busy_clients;

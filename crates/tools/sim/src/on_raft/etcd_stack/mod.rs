@@ -6,6 +6,19 @@
 //! [`server`] runs each member's housekeeping like the real server, [`views`] serves key reads, and
 //! [`keyspace_checker`] checks all results and responses. Some seeds add [`auth_clients`],
 //! [`alarms`], limited disk [`space`] and the server's [`membership`] decisions.
+//!
+//! The reference model never compacts. Corruption of the data file must be detected, and repaired
+//! without losing a synced entry. At the end of a run, all data files but one are corrupted, and a
+//! member that has fallen behind must repair them.
+//!
+//! These rules are checked in addition to the named invariants:
+//!
+//! - Each entry and range produces the model's response. Linearizable responses respect real time.
+//! - Members at the same applied index agree on HashKV, revision, compaction, leases, auth and
+//!   alarms.
+//! - A member serves clients only after it has applied everything committed before it started.
+//! - The data file is never ahead of the synced WAL and never regresses. The WAL is not compacted
+//!   beyond it.
 
 mod alarms;
 mod auth_clients;
