@@ -41,7 +41,7 @@ const SKIPPED: [(&str, &str); 1] = [("observerMasterPort=", "is a setting")];
 fn backup_runbook_works_on_a_hardened_ensemble() {
     let mut operator =
         Operator::bootstrap("admin.snapshot.enabled=true\nadmin.restore.enabled=true\n");
-    let lines = commands(&page("zookeeper/backup.md"));
+    let lines = backup_commands();
     let mut restores = 0;
     for line in lines.iter().filter(|line| !uses_curl(line)) {
         match line.as_str() {
@@ -99,7 +99,7 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
     if !has_curl() {
         return;
     }
-    let mut lines = commands(&page("zookeeper/backup.md"));
+    let mut lines = backup_commands();
     lines.retain(|line| uses_curl(line));
     let [save, restore] = lines.as_slice() else {
         panic!("has the page's format changed? {lines:#?}")
@@ -116,11 +116,11 @@ fn backup_with_curl_works_on_a_hardened_ensemble() {
     operator.check(&[1, 2, 3], restore);
 }
 
-/// The page's steps are prose, or link to the commands for directory copies.
+/// These steps are prose, or link to the commands for directory copies.
 #[test]
 fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
     assert_eq!(
-        commands(&page("zookeeper/disaster-recovery.md")),
+        commands(&recovery_page().0),
         ["quorate verify z1"],
         "run the new commands in this test"
     );
@@ -141,9 +141,7 @@ fn disaster_recovery_runbook_works_on_a_hardened_ensemble() {
         operator.history_end(1) > operator.history_end(2),
         "`verify` does not identify the newer survivor"
     );
-    for line in
-        commands(&page("zookeeper/backup.md")).iter().skip_while(|line| *line != "mkdir -p backup")
-    {
+    for line in backup_commands().iter().skip_while(|line| *line != "mkdir -p backup") {
         operator.shell.run(line);
     }
     operator.start(&[1, 2, 3]);
@@ -207,6 +205,17 @@ pub fn config(shell: &Shell, server: u16) -> String {
         )
     });
     text.replace("dataDir=z1", &format!("dataDir=z{server}"))
+}
+
+/// Returns the recovery page's procedures for lost servers, and those for backups.
+fn recovery_page() -> (String, String) {
+    let page = page("zookeeper/recovery.md");
+    let (servers, backups) = page.split_once("## Save a snapshot").expect("page has this heading");
+    (servers.to_owned(), backups.to_owned())
+}
+
+fn backup_commands() -> Vec<String> {
+    commands(&recovery_page().1)
 }
 
 fn uses_curl(line: &str) -> bool {

@@ -12,6 +12,15 @@
 //! currentEpoch, then send the ACK. Entries are applied only after UPTODATE confirms that a quorum
 //! has them, because until then they may be truncated. An installed snapshot cannot be truncated;
 //! see `request_snapshot`.
+//!
+//! A Java leader can send an incomplete history, so the learner also requests a snapshot if:
+//!
+//! - The DIFF skips a zxid, or may omit the end of an epoch. Java 3.9.3 omits the transactions that
+//!   it has itself received by DIFF (ZOOKEEPER-4925). If the snapshot for an epoch's end outlasts
+//!   initLimit, the learner accepts the unchecked DIFF, as Java does.
+//! - The DIFF or TRUNC ends before the zxid in the leader's vote. That leader has applied a
+//!   transaction again, after later ones (ZOOKEEPER-3598). The vote of a leadership transfer names
+//!   no transaction, so this check does not apply to it.
 
 use crate::follow::{Follower, Stage};
 use crate::outputs::Outputs;

@@ -228,6 +228,18 @@ pub enum ZkSubcommand {
     /// Change the ensemble membership (requires reconfigEnabled=true)
     Reconfig(ReconfigArgs),
     /// Copy a subtree between running ensembles, or export it to a file or import it
+    ///
+    /// Copies data, ACLs, containers, TTLs and sequence counters. Does not copy ephemeral nodes,
+    /// /zookeeper, versions, timestamps or zxids. Lists the nodes that it cannot copy, and then
+    /// exits with 1. Counters are advanced by creating and deleting nodes, which is slow for values
+    /// in the millions.
+    ///
+    /// Without --overwrite, a conflicting node aborts the copy before anything is written. Nodes
+    /// that are deleted during the copy are deleted on the target too. Without --delete, that is
+    /// missed if a connection was lost meanwhile.
+    ///
+    /// After an interruption, run the command again. Add --overwrite if nodes have changed, and
+    /// --delete if some were deleted. --follow exits if either side is unreachable for a minute.
     Copy(Box<CopyArgs>),
     /// Save, verify and restore snapshots
     Snapshot {

@@ -3,7 +3,8 @@
 //!
 //! The library takes them only from files, and the paths only from the environment, which a process
 //! with threads cannot change safely. So this process executes itself again with `KRB5_CONFIG` set:
-//! to Java's file, or to a translation in memory.
+//! to Java's file, or to a translation in memory. A file in Java's looser syntax is therefore read
+//! only at startup.
 
 mod syntax;
 

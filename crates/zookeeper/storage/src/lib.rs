@@ -8,6 +8,9 @@
 //!     quorate.accept-loss           created by the operator to go on although synced data is missing
 //!     quorate.lock                  held by the process that has the directory open
 //!     quorate.journal, ….old        recent events
+//!     quorate.backup                keeps a purge from deleting logs that await the backup
+//!     quorate.reserve/              space that is held back for a full disk
+//!     repairs                       the history of repairs
 //!     quorate.set-aside.<hex zxid>/ local data that a leader's history replaced
 //!     quorate.alone                 the epoch that this server uses exclusively in standalone mode
 //!     quorate.salvaged              restricts the output of a salvage to standalone mode
@@ -24,6 +27,11 @@
 //!       log.<hex zxid>              transactions starting at that zxid
 //!       quorate.synced              the summary: evidence of what was durable
 //! ```
+//!
+//! A separate dataLogDir has its own `quorate.lock`, `quorate.reserve` and `quorate.set-aside.*`.
+//!
+//! Like Java, this crate tolerates an error transaction that repeats the previous zxid, a zxid
+//! counter that overflowed into the epoch, and corrupt log files older than the latest snapshot.
 //!
 //! [`open`] recovers these files and returns [`OpenedStoreParts`] for the caller to distribute: the
 //! [`Log`] to the writer thread, [`LogReader`]s to code that fetches old entries, and [`Snapshots`]

@@ -15,13 +15,45 @@ const HELP: &str = "Run a ZooKeeper server.
   PORT …     Run standalone without a file: client port, data directory, tick length in milliseconds, and maximum
              connections per IP address
 
-As with zkServer.sh, -Dzookeeper.KEY=VALUE flags are read from JVMFLAGS, SERVER_JVMFLAGS and the java.env next to ZOO.CFG.
-The variables of the JDK and of other start scripts also apply, such as JAVA_TOOL_OPTIONS, JAVA_OPTS and KAFKA_OPTS.
+Stop the server with SIGTERM or SIGINT.
 
-The binary can also be invoked through a link named zookeeper or zkServer. As zkServer it additionally accepts
-start-foreground [ZOO.CFG], and likewise start, stop, restart, print-cmd and status; status exits with 0 if the server is serving.
-As zkCleanup.sh it purges old snapshots and logs, and as zkServer-initialize.sh it creates the data directories.
-Stop the server with SIGTERM or SIGINT.";
+-Dzookeeper.KEY=VALUE flags are read from these variables, of which later ones take precedence: JAVA_TOOL_OPTIONS,
+JDK_JAVA_OPTIONS, JAVA_OPTS, KAFKA_HEAP_OPTS, KAFKA_JVM_PERFORMANCE_OPTS, KAFKA_GC_LOG_OPTS, KAFKA_JMX_OPTS,
+KAFKA_LOG4J_OPTS, KAFKA_OPTS, EXTRA_ARGS, SERVER_JVMFLAGS, JVMFLAGS and _JAVA_OPTIONS. The variables may also be set in
+the zookeeper-env.sh and java.env next to ZOO.CFG, with quotes, other variables and ${NAME:-default}. @FILE and
+-XX:VMOptionsFile=FILE are expanded. In those files and in the JDK's variables, quotes preserve whitespace.
+
+The binary can also be invoked through a link named zookeeper or zkServer.sh. As zkCleanup.sh it purges old snapshots and
+logs, and as zkServer-initialize.sh it creates the data directories.
+
+Commands of zkServer.sh [--config DIR] COMMAND [ZOO.CFG]:
+
+  start             Start the server in the background, write the pid file, and wait up to 20 s for it to listen. Needs no
+                    quorum. Exits with 1 if the server is already running, or has exited
+  start-foreground  Run the server in this process, without a pid file
+  stop              Send SIGTERM to the Quorate or Java server in the pid file. Exits with 1 if it still runs after 60 s
+  restart           Stop and start the server
+  status            Print the server's mode. Exits with 1 if it is not serving. On a TLS port, it uses the -Dzookeeper.ssl.*
+                    stores in CLIENT_JVMFLAGS, or else the server's own certificate. It never verifies the host name, and
+                    verifies the certificate only with a trust store in CLIENT_JVMFLAGS
+  version           Print the ZooKeeper version, and Quorate's on standard error
+  print-cmd         Print a shell command that runs the server
+
+Variables of the scripts:
+
+  ZOOCFGDIR         Configuration directory; --config overrides it. Defaults to the first of ./conf, ../conf,
+                    /etc/zookeeper/conf, /etc/zookeeper and ../etc/zookeeper that has a configuration, where .. is relative
+                    to the link. Its scripts are parsed instead of executed without bash, or if it defaults to a ./conf
+                    outside the installation
+  ZOOCFG            Configuration file. Defaults to zoo.cfg
+  ZOOPIDFILE        Pid file. Defaults to zookeeper_server.pid in dataDir. If its process is gone or is not a ZooKeeper
+                    server, start replaces the file, and stop removes it without sending a signal
+  ZOO_LOG_DIR       Directory of the server's output, zookeeper-$USER-server-$HOSTNAME.out, which start truncates. Defaults
+                    to logs in the installation, to /var/log/zookeeper for a system-wide link, or to dataDir if that is
+                    not writable
+  ZOO_LOG_FILE      Another name or path for the output, if it ends in .out
+  ZOO_DATADIR_AUTOCREATE_DISABLE
+                    If set, the data directories must exist";
 
 /// The parsed command line.
 #[derive(Clone, PartialEq, Eq, Debug)]

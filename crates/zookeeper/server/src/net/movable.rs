@@ -2,7 +2,9 @@
 //!
 //! The membership is already committed, so an address that cannot be bound must not stop the
 //! server: only a running ensemble can take the change back. The server stays at its previous
-//! address, and keeps trying the new one.
+//! address, and keeps trying the new one. After a restart, it has no previous address: it votes
+//! with its client port closed, or follows but cannot lead without its quorum port. Only an unusable
+//! election address stops it, as in Java.
 
 use super::address::{ATTEMPTS_PER_WARNING, BIND_RETRY_INTERVAL, ReservedPort, local_addresses};
 use crate::error::StartError;

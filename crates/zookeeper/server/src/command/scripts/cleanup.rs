@@ -14,7 +14,10 @@ const USAGE: &str = "Usage:
 zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
 \tdataLogDir -- path to the txn log directory
 \tsnapDir -- path to the snapshot directory
-\tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3";
+\tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3
+Without a directory, or with one of those in zoo.cfg, both dataDir and dataLogDir are purged. Two directories must belong to the same server.
+The newest snapshot with a valid checksum is always kept. So are the logs that await a backup, unless the disk is full.
+The server may be running, and frees the disk space within 5 s.";
 
 pub(super) fn run(environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
     if matches!(arguments, [flag] if flag == "-h" || flag == "--help") {

@@ -16,7 +16,9 @@ const USAGE: &str = "usage: zkServer-initialize.sh <parameters>
      -h, --help           Display this message
      --configfile=FILE    ZooKeeper config file
      --myid=#             Set the myid to be used, if any (1-255)
-     --force              DELETE existing snapshots, transaction logs and myid";
+     --force              DELETE existing snapshots, transaction logs and myid
+  Creates the version-2 directories, myid, and the initialize file that lets a server vote without data.
+  Fails if data exists. --force fails if a server holds the directory's lock or is named in the pid file.";
 
 pub(super) fn run(mut environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
     let fail = |message: &str| {
