@@ -26,6 +26,19 @@
 //! etcd has no such message. It is encoded as an append rejection at index 0 with term 0, which
 //! cannot otherwise occur and which etcd members ignore (MsgAppResp; `Progress.MaybeDecrTo` treats
 //! it as stale).
+//!
+//! A member can be needed for a quorum without knowing it, so every member votes, whatever its own
+//! membership says:
+//!
+//! | Member | Part in the election |
+//! |---|---|
+//! | A new voter with an empty log, or a learner that lacks its promotion | Votes. Another member has a longer log, and campaigns |
+//! | A learner that has its promotion, but not the commit | Votes, and campaigns once a surviving voter reports the commit |
+//! | A member whose removal is not committed | Votes and campaigns as before |
+//! | A removed member that still runs | Votes, and reports the commit of its removal |
+//!
+//! If no surviving voter knows that the change is committed, an election needs a majority of the
+//! previous voters, as in etcd.
 
 use crate::Body;
 use crate::context::Context;

@@ -6,10 +6,11 @@
 
 use super::manual::{Store, assert_store_eq, edge_case_data, etcd_config};
 use crate::support::certificates::write_with_separate_cas;
-use crate::support::pages::{Shell, commands, file, page, runbooks};
+use crate::support::pages::{Shell, commands, page, runbooks};
 use crate::support::{peer, wait};
 use openssl::base64;
-use serde_json::{Value, json};
+use serde_json::Value;
+use std::fs;
 use std::path::Path;
 
 /// Additions to the guide's configuration files. The low bcrypt cost only saves time.
@@ -51,12 +52,11 @@ impl Operator {
     /// Starts the guide's cluster, enables authentication and imports the data.
     fn bootstrap(etcdctl: &Path) -> Operator {
         let setup = page("etcd/setup.md");
-        let backup = page("etcd/backup.md");
+        let recovery = page("etcd/recovery.md");
         let mut shell = Shell::open(&format!("{setup}{}", runbooks("etcd")));
         shell.program("etcdctl", etcdctl);
         shell.replace("http://", "https://");
         write_with_separate_cas(&shell.path(""), &["root", "alice"]);
-        shell.write("restore.py", &file(&backup, "restore.py"));
         for member in 1..=3 {
             shell.write(
                 &format!("m{member}.yml"),
@@ -64,7 +64,7 @@ impl Operator {
             );
             shell.run(&format!("quorate check --strict m{member}.yml"));
         }
-        for line in [commands(&setup), commands(&backup)]
+        for line in [commands(&setup), commands(&recovery)]
             .concat()
             .iter()
             .filter(|line| line.starts_with("export "))
@@ -72,7 +72,7 @@ impl Operator {
             shell.run(line);
         }
         shell.run("export ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=30s");
-        // An import starts a process for each key.
+        // The import starts a process for each key.
         let data =
             edge_case_data().into_iter().filter(|(key, _)| !key.starts_with(b"many/")).collect();
         let mut operator = Operator { shell, data };
@@ -84,21 +84,30 @@ impl Operator {
             operator.shell.run(line);
         }
         operator.shell.run("etcdctl del '' --prefix");
-        let encode = base64::encode_block;
-        let kvs: Vec<Value> = operator
-            .data
-            .iter()
-            .map(|(key, value)| json!({"key": encode(key), "value": encode(value)}))
-            .collect();
-        operator.shell.write("data.json", &json!({ "kvs": kvs }).to_string());
-        operator.shell.run("python3 restore.py data.json");
+        operator.import();
         operator.check(PORTS[0], "the import");
         operator
     }
 
+    fn import(&mut self) {
+        let quoted = |part: &[u8]| -> String {
+            part.iter().flat_map(|byte| [String::from("\\x"), format!("{byte:02x}")]).collect()
+        };
+        for (key, value) in &self.data {
+            // Arguments cannot contain NUL, and `put` cannot read an empty value from stdin.
+            let (command, input) = if value.len() < 1_000_000 {
+                let input = format!("\nput -- \"{}\" \"{}\"\n\n\n", quoted(key), quoted(value));
+                ("txn".to_owned(), input.into_bytes())
+            } else {
+                (format!("put -- $'{}'", quoted(key)), value.clone())
+            };
+            fs::write(self.shell.path("input"), input).expect("write input");
+            self.shell.run(&format!("etcdctl {command} < input"));
+        }
+    }
+
     fn back_up_and_restore(&mut self) {
-        let lines = commands(&page("etcd/backup.md"));
-        let mut restored = 0;
+        let lines = commands(&recovery_sections().1);
         let mut checks = 0;
         for line in &lines {
             match line.as_str() {
@@ -122,17 +131,17 @@ impl Operator {
                     }
                     self.start_members();
                 }
-                line if line.starts_with("quorate etcd --name") => {
-                    restored += 1;
-                    self.shell
-                        .spawn(&format!("restored-{restored}"), &format!("{line} {TLS_FLAGS}"));
-                    if restored == 3 {
-                        self.check_restored_cluster();
-                        checks += 1;
+                line if line.starts_with("quorate restore") => {
+                    for member in 1..=3 {
+                        self.shell.run(&for_restored_member(line, member));
                     }
                 }
-                line if line.starts_with("python3 restore.py") => {
-                    self.import(&lines, line);
+                line if line.starts_with("quorate etcd --name") => {
+                    for member in 1..=3 {
+                        let start = format!("{} {TLS_FLAGS}", for_restored_member(line, member));
+                        self.shell.spawn(&format!("restored-{member}"), &start);
+                    }
+                    self.check_restored_cluster();
                     checks += 1;
                 }
                 line if line.starts_with("etcdctl make-mirror") => {
@@ -142,7 +151,7 @@ impl Operator {
                 line => drop(self.shell.run(line)),
             }
         }
-        assert_eq!(checks, 3, "has the page's format changed? {lines:#?}");
+        assert_eq!(checks, 2, "has the page's format changed? {lines:#?}");
         (1..=3).for_each(|member| self.shell.kill(&format!("restored-{member}")));
     }
 
@@ -161,25 +170,9 @@ impl Operator {
         self.check(PORTS[0], "a write to the restored cluster");
     }
 
-    /// Imports two exports into the emptied restored cluster: its own, and that of the guide's
-    /// cluster.
-    fn import(&mut self, lines: &[String], import: &str) {
-        let export = lines
-            .iter()
-            .find(|line| line.ends_with("> backup.json"))
-            .expect("page exports the keys");
-        for line in [export.as_str(), import] {
-            self.shell.run(&at(RESTORED_PORTS[0], &line.replace("backup.json", "empty.json")));
-        }
-        assert!(self.read(RESTORED_PORTS[0]).0.is_empty());
-        self.shell.run(&at(RESTORED_PORTS[0], import));
-        self.check(RESTORED_PORTS[0], import);
-    }
-
-    /// Mirrors the guide's cluster to the restored one.
+    /// Mirrors the guide's cluster to the emptied restored one.
     fn mirror(&mut self, line: &str) {
         let port = RESTORED_PORTS[0];
-        self.shell.run(&at(port, "etcdctl del '' --prefix"));
         let command = line.replace("backup.example:2379", &format!("127.0.0.1:{port}"));
         // The page's other commands run with Go's etcdctl.
         let command = command.replace("etcdctl", "exec -a etcdctl quorate");
@@ -196,10 +189,6 @@ impl Operator {
 
     fn change_membership(&mut self) {
         let lines = commands(&page("etcd/membership.md"));
-        let replace = lines
-            .iter()
-            .find(|line| line.starts_with("quorate etcd --name m3"))
-            .expect("page starts m3");
         for line in &lines {
             match line.as_str() {
                 line if line.starts_with("quorate member add m4") => {
@@ -214,24 +203,26 @@ impl Operator {
                     self.shell.run("mv m3 m3.failed");
                     self.shell.run(line);
                 }
-                line if line.starts_with("quorate etcd --name m3") => {
-                    self.shell.spawn("m3", &format!("{line} {TLS_FLAGS}"));
-                    self.check(PORTS[2], line);
+                line if line.starts_with("quorate member add m3") => {
+                    self.add_member(line, "m3", PORTS[2])
                 }
                 line if line.starts_with("quorate member update m3") => {
                     self.shell.stop("m3");
                     self.shell.run(line);
-                    let moved = replace.replace(
-                        "--listen-peer-urls http://127.0.0.1:2580",
-                        "--listen-peer-urls http://127.0.0.1:2680",
-                    );
-                    self.shell.spawn("m3", &format!("{moved} {TLS_FLAGS}"));
+                    let listen = |port: u16| {
+                        format!("--listen-peer-urls https://127.0.0.1:{}", self.shell.port(port))
+                    };
+                    let start =
+                        fs::read_to_string(self.shell.path("join.sh")).expect("read script");
+                    assert!(start.contains(&listen(2580)), "{start}");
+                    self.shell.write("join.sh", &start.replace(&listen(2580), &listen(2680)));
+                    self.shell.spawn("m3", "bash join.sh");
                     self.check(PORTS[2], line);
                 }
                 line => drop(self.shell.run(line)),
             }
         }
-        assert!(lines.len() >= 6, "has the page's format changed? {lines:#?}");
+        assert!(lines.len() >= 5, "has the page's format changed? {lines:#?}");
     }
 
     /// Runs `quorate member add`, and the command that it prints.
@@ -250,7 +241,7 @@ impl Operator {
         wait("m1 to lose its leader", || {
             self.json(PORTS[0], "etcdctl endpoint status")[0]["Status"]["leader"].is_null()
         });
-        let lines = commands(&page("etcd/disaster-recovery.md"));
+        let lines = commands(&recovery_sections().0);
         for line in &lines {
             match line.as_str() {
                 line if line.starts_with("quorate snapshot save") => {
@@ -338,6 +329,24 @@ impl Operator {
         serde_json::from_str(&output.unwrap_or_else(|error| panic!("{line}: {error}")))
             .expect("valid JSON")
     }
+}
+
+/// Returns the sections of recovery.md on quorum loss, and those on backups.
+fn recovery_sections() -> (String, String) {
+    let text = page("etcd/recovery.md");
+    let (_, rest) = text.split_once("\n## Quorum loss\n").expect("page has this section");
+    let (quorum_loss, backups) =
+        rest.split_once("\n## Save a snapshot\n").expect("page has this section");
+    (quorum_loss.to_owned(), backups.to_owned())
+}
+
+/// Adapts the page's command for the restored m1 to this member.
+fn for_restored_member(line: &str, member: u16) -> String {
+    let port = |first: u16| format!(":{}", first + 100 * (member - 1));
+    line.replace("--name m1", &format!("--name m{member}"))
+        .replace("new/m1", &format!("new/m{member}"))
+        .replace(":3379", &port(3379))
+        .replace(":3380", &port(3380))
 }
 
 /// Directs a command to one member.

@@ -2,6 +2,8 @@
 //!
 //! One scan of the range selects a batch: the first keys in response order. Memory use therefore
 //! depends on the batch size, not the range size.
+//!
+//! A sorted response takes up to 32 bytes of memory per key, or 64 if it is sorted by value.
 
 use crate::history::{KeyHistory, KeyRevision};
 use crate::index::Index;

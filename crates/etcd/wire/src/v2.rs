@@ -7,6 +7,9 @@
 //!
 //! Any other write comes from a v2 client. It changes only the v2 store of Go members, which has no
 //! effect on keys, revisions, leases or v3 users, so Quorate skips it.
+//!
+//! A v2 write times out while a Quorate member leads. From a Go leader's snapshot, Quorate installs
+//! everything but the v2 keys. A Go member that receives a Quorate leader's snapshot loses them.
 
 use crate::Malformed;
 use crate::json::{self, Attributes};

@@ -8,6 +8,8 @@
 //! After a restart, all clients authenticate at once while their leases run out. Many share a user,
 //! so a correct password is verified only once until the threads are idle again. Every wrong
 //! password costs a full check.
+//!
+//! During such a burst, a salted SHA-256 digest of each correct password is kept in memory.
 
 use crate::priority::lower_thread_priority;
 use bytes::Bytes;

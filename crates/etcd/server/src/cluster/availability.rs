@@ -1,5 +1,15 @@
 //! Samples this member's state for [`replica::Availability`], and publishes the decision to the
 //! client ports and the peers.
+//!
+//! | The member | Closes its client ports |
+//! |---|---|
+//! | Is suspended on a full disk, or repairs its data file | At once, and until it has caught up |
+//! | Has no room for the leader's snapshot | Once it has completed no linearizable read for three election timeouts, or at least 3 s |
+//! | Was removed | After 1 s, and then exits |
+//!
+//! A member without a metrics URL keeps listening during a repair and while it catches up after a
+//! full disk, because a failed probe would restart it and undo the work. It responds to probes, and
+//! closes each connection within half a second.
 
 use super::handles::MemberHandles;
 use crate::disk::SnapshotTransfers;

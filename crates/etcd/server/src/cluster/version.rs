@@ -3,6 +3,20 @@
 //!
 //! All state is in etcd's own log entries, so Go members and earlier releases can take over at any
 //! step.
+//!
+//! Until every member of a new cluster has started, its version is 3.0.0, as in etcd. If all
+//! members restart in that state, it becomes 3.5.
+//!
+//! The leader ends a downgrade once no member is newer than the target. Quorate counts as 3.6. A Go
+//! 3.5 leader ends it earlier, once all members have the lower cluster version.
+//!
+//! Differences from etcd:
+//!
+//! - `downgrade enable` lowers the version before it responds, even if a member is down. It rejects
+//!   3.4 as a target.
+//! - `downgrade cancel` without a downgrade fails with *no inflight downgrade job*, as in etcd 3.5.
+//! - On the peer port, `/version` reports the cluster version that the member agrees to, and
+//!   `/downgrade/enabled` is false once the version is lowered.
 
 mod policy;
 

@@ -1,4 +1,12 @@
 //! `etcd gateway start`: a TCP proxy that gives clients one stable address for a cluster.
+//!
+//! SRV records are read once, at startup. `--endpoints` is then the fallback.
+//!
+//! | | Go etcd | Quorate |
+//! |---|---|---|
+//! | All endpoints have failed | Closes connections until the next check | Tries them again for each connection |
+//! | An endpoint's name does not resolve | Does not start | Logs a warning, and treats it as failed |
+//! | `--trusted-ca-file` | Checks only that the port accepts connections | Verifies the certificate, for its host or for the domain |
 
 mod proxy;
 

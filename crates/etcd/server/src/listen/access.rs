@@ -3,6 +3,12 @@
 //! The replica publishes such a change before any later write (`etcd_member::SharedState`). So a
 //! call that checks between reading a value and sending it never sends one that was written after
 //! its access was revoked.
+//!
+//! | Change | Watches | Keep-alives, `Observe`, waiting locks, streamed ranges, snapshots |
+//! |---|---|---|
+//! | A needed permission or role is revoked | The affected watches are canceled with *permission denied* | Fail with *permission denied* |
+//! | The user is deleted or gets a new password; authentication is enabled | The stream ends with Unavailable, so that the client authenticates again | Fail |
+//! | The token expires; another user changes | Continue. A new watch needs a valid token | Continue |
 
 use super::caller::CallerContext;
 use super::context::{keyspace_error_status, known_error};

@@ -1,4 +1,7 @@
 //! The I/O of a graceful shutdown.
+//!
+//! Watch streams and waiting `Lock` and `Campaign` calls end with Unavailable. Other calls get 1 s
+//! to finish, or up to 7 s while writes are in flight.
 
 use crate::listen::Listeners;
 use crate::shared::handle::{NoResponse, ReplicaHandle};

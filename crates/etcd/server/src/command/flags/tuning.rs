@@ -32,8 +32,10 @@ pub(super) const FLAGS: &[Flag] = &[
         "quota-backend-bytes",
         FlagKind::Signed,
         "0",
-        "Reject writes once the key history reaches this size in bytes. 0 or less means no limit.",
-    ),
+        "Reject writes once the key history reaches this size in bytes. 0 or less means no limit, \
+         whereas 0 is 2 GiB in etcd.",
+    )
+    .differs(),
     flag(
         "scrub-interval",
         FlagKind::Text,
@@ -148,8 +150,9 @@ pub(super) const FLAGS: &[Flag] = &[
         "socket-reuse-address",
         FlagKind::Bool,
         "false",
-        "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT. Always set.",
+        "Set SO_REUSEADDR, to allow binding an address in TIME_WAIT.",
     )
+    .always_on()
     .key("socket-options.reuse-address"),
     flag("raft-read-timeout", FlagKind::Duration, "5s", "Read timeout for peer connections.")
         .not_in_file()
@@ -163,8 +166,13 @@ pub(super) const FLAGS: &[Flag] = &[
         "feature-gates",
         FlagKind::List,
         "",
-        "Comma-separated name=true|false pairs, such as InitialCorruptCheck, LeaseCheckpoint and \
-         SetMemberLocalAddr.",
+        "Comma-separated name=true|false pairs; may be repeated. InitialCorruptCheck compares \
+         hashes with the peers before serving. LeaseCheckpoint preserves remaining lease TTLs \
+         across leader changes; if unset, it is on once all members run Quorate. \
+         SetMemberLocalAddr connects to peers from the first non-loopback IP address in \
+         --initial-advertise-peer-urls. AllAlpha and AllBeta set the remaining gates of their \
+         stage. CompactHashCheck and LeaseCheckpointPersist are always on, and other gates have \
+         no effect.",
     )
     .new_in_36(),
     flag(
@@ -172,8 +180,9 @@ pub(super) const FLAGS: &[Flag] = &[
         FlagKind::Duration,
         "0s",
         "Interval between full corruption checks. 0 selects it automatically (at least 10 \
-         minutes).",
+         minutes), whereas it disables them in etcd.",
     )
+    .differs()
     .new_in_36(),
     flag(
         "compact-hash-check-time",
@@ -242,13 +251,15 @@ pub(super) const FLAGS: &[Flag] = &[
         FlagKind::Duration,
         "0s",
         "Older name of --corrupt-check-time.",
-    ),
+    )
+    .differs(),
     flag(
         "experimental-compact-hash-check-enabled",
         FlagKind::Bool,
         "false",
-        "Compare compaction hashes between members. Always enabled in Quorate.",
-    ),
+        "Compare compaction hashes between members.",
+    )
+    .always_on(),
     flag(
         "experimental-compact-hash-check-time",
         FlagKind::Duration,
@@ -259,14 +270,17 @@ pub(super) const FLAGS: &[Flag] = &[
         "experimental-enable-lease-checkpoint",
         FlagKind::Bool,
         "false",
-        "Older form of the LeaseCheckpoint feature gate.",
-    ),
+        "Older form of the LeaseCheckpoint feature gate. If neither is set, checkpoints start once \
+         all members run Quorate.",
+    )
+    .differs(),
     flag(
         "experimental-enable-lease-checkpoint-persist",
         FlagKind::Bool,
         "false",
-        "Persist lease checkpoints. Always enabled in Quorate.",
-    ),
+        "Persist lease checkpoints.",
+    )
+    .always_on(),
     experimental("experimental-compaction-batch-limit", FlagKind::Signed, "1000", COMPACTION_STEPS),
     experimental(
         "experimental-compaction-sleep-interval",

@@ -10,6 +10,10 @@
 //! | no certificate user while authentication is on | | yes | | |
 //!
 //! The exemptions are etcd's. gRPC requires HTTP/2, which browsers do not use without TLS.
+//!
+//! Some WebSocket libraries send the member's own address as their origin. That is accepted over
+//! TLS, and for an IP address, `localhost`, an advertised host or one in `--host-whitelist`. Any
+//! other name could be a web page's, through DNS rebinding.
 
 use super::deadline::Deadline;
 use super::gateway::{self, websocket};

@@ -1,4 +1,8 @@
 //! Delays client requests until startup completes ([`etcd_member::Startup`]).
+//!
+//! Until then, watches wait, and other requests fail with Unavailable after 7 s. Status requests
+//! succeed, but without `--anonymous-cluster-info`, the Status RPC fails until the member has
+//! loaded its users.
 
 use crate::listen::limits::retry::retry_elsewhere;
 use crate::listen::limits::{Budgets, CallKind};
