@@ -1,6 +1,6 @@
 # Three etcd members on one machine, for evaluation only: the machine is a single point of failure.
 x-etcd: &etcd
-  image: quorate:0.4.0
+  image: quorate:0.5.0
   restart: unless-stopped
   healthcheck:
     test: ["CMD", "etcdctl", "endpoint", "health"]

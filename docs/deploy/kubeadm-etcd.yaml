@@ -12,7 +12,7 @@ metadata:
 spec:
   containers:
   - name: etcd
-    image: registry.example/quorate:0.4.0
+    image: registry.example/quorate:0.5.0
     command:
     - etcd
     - --advertise-client-urls=https://10.0.0.1:2379

@@ -2,8 +2,8 @@ apiVersion: v2
 name: quorate
 description: An etcd cluster or a ZooKeeper ensemble that manages its own members
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 kubeVersion: ">=1.25.0-0"
 keywords: [etcd, zookeeper, raft, coordination]
 annotations:

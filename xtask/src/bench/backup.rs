@@ -1,4 +1,4 @@
-//! Measures the cost of the continuous backup, and prints the table of `docs/backup.md`.
+//! Measures the cost of the continuous backup, and prints the table of `xtask/results/backup.md`.
 //!
 //! The archive is a directory on the members' disk. Half of each value is random, because constant
 //! values would compress to nothing.

@@ -30,7 +30,7 @@ const INTRO: &str = "# Benchmarks on a cloud disk\n\nEach of three servers may w
      version 1 of cgroups does not limit the kernel's own writeback of unsynced data.\n\n`cargo \
      xtask bench disk` regenerates this page, and needs root. To run one row, pass it to `quorate \
      bench` with `--cloud-disk`,\nand with `--threads 4`, `--peer go` or `--peer java`. [How a \
-     member shares its disk](etcd/tuning.md#disk-bandwidth).\n\n| Workload | Original | Requests \
+     member shares its disk](../../docs/etcd/setup.md#disk-bandwidth).\n\n| Workload | Original | Requests \
      per second | Quorate | Ratio | p99, ms | Quorate | Ratio |\n\
      |---|---|---:|---:|---:|---:|---:|---:|\n";
 

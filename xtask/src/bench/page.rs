@@ -74,7 +74,7 @@ fn method(&Floor { fsync, round_trip }: &Floor) -> String {
          \"Ratio\" is the median of those, so it can differ from\nthe ratio of the two medians \
          beside it. A ratio above 1 favors Quorate. CPU time is the sum over all servers.\nResults \
          are medians of {ROUNDS} rounds on {machine}.\nThe [default thread \
-         count](etcd/tuning.md#threads) follows the number of cores.\n\nThe latency floor of a \
+         count](../../docs/etcd/setup.md#threads) follows the number of cores.\n\nThe latency floor of a \
          write on this machine is **{:.2} ms**: one fsync ({fsync:.3} ms) and two loopback round \
          trips\n({round_trip:.3} ms each), measured before each round with no server running. In \
          the workloads, three servers sync to\nthat one disk.\n\n",
