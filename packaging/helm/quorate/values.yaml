@@ -1,4 +1,10 @@
 # The manual is docs/kubernetes.md. An unknown value is an error, except in a subchart: see docs/kubernetes.md#use-the-chart-as-a-subchart.
+#
+# A subchart also accepts these values, and Bitnami's older names, which files/keys.yaml lists under `aliases`:
+# - name is the default of nameOverride. Milvus derives the host names from it.
+# - global.compatibility.openshift.adaptSecurityContext disables podSecurityContext if it is `force`, or `auto` on OpenShift.
+# It also stores auth.rbac.rootPassword in the Secret RELEASE-etcd, where APISIX reads it. It ignores image.repository and image.tag
+# if the repository still names the etcd or ZooKeeper image of Bitnami, Milvus or OpenEBS.
 
 # etcd or zookeeper. Defaults to etcd, except in a subchart with the alias zookeeper. Cannot be changed after the installation.
 product: ""
@@ -153,6 +159,7 @@ service:
 # containerPorts: {client: 2379}
 
 # Time for which a deleted pod keeps serving, so that proxies and load balancers can take it out of the Service.
+# In a scale-down, that time is always 10 s.
 shutdownDelaySeconds: 5
 # Includes the time that a surplus pod waits for its member's removal after `kubectl apply`.
 terminationGracePeriodSeconds: 300
@@ -161,6 +168,7 @@ serviceAccount:
   annotations: {}
 
 # Restricts the peer ports to the release's pods, and the client port to its namespace unless the Service is external.
+# The chart works in a namespace that denies traffic by default, but your clients need their own egress rule.
 networkPolicy:
   enabled: true
   # If true, the client port accepts all namespaces. If false, the client and metrics ports accept only pods with the label
@@ -168,7 +176,7 @@ networkPolicy:
   # allowExternal: true
   # If false, the pods reach only DNS and the members.
   # allowExternalEgress: true
-  # More rules.
+  # More rules, such as for Prometheus if allowExternal is false, and for S3 if allowExternalEgress is false.
   extraIngress: []
   extraEgress: []
 
@@ -192,7 +200,16 @@ podSecurityContext:
   runAsGroup: 1001
   fsGroup: 1001
 
-# See docs/kubernetes.md#adopt-a-bitnami-release.
+# See docs/kubernetes.md#adopt-a-bitnami-release. An adoption reads these settings from the old pods' variables, and carries them over.
+# extraEnvVars, extraConfig and jvmFlags take precedence.
+# - etcd: autoCompactionRetention, which is 0 if the release had no compaction. ETCD_ followed by QUOTA_BACKEND_BYTES, MAX_REQUEST_BYTES,
+#   MAX_TXN_OPS, MAX_CONCURRENT_STREAMS, HEARTBEAT_INTERVAL, ELECTION_TIMEOUT, SNAPSHOT_COUNT, GRPC_KEEPALIVE_*,
+#   WATCH_PROGRESS_NOTIFY_INTERVAL, AUTH_TOKEN_TTL or TLS_MIN_VERSION.
+# - ZooKeeper: tickTime, initLimit, syncLimit, maxCnxns, maxClientCnxns, maxSessionTimeout, snapCount, preAllocSize and the four-letter commands.
+# - ZooKeeper's JVM flags: jute.maxbuffer, and "zookeeper." followed by jute.maxbuffer.extrasize, globalOutstandingLimit, maxCnxns,
+#   extendedTypesEnabled or enforceQuota.
+# - The network policy, except that the peer ports are closed to clients. networkPolicy.allowExternal replaces the inherited ingress rules,
+#   and networkPolicy.allowExternalEgress the egress rules.
 adoption:
   # The release began with Bitnami's etcd chart before version 9. `helm upgrade` detects that, but `helm template` cannot.
   legacySelector: false
@@ -203,7 +220,9 @@ adoption:
 commonLabels: {}
 commonAnnotations: {}
 
-# For the hook Jobs, and for their pods and the test's. These pods also inherit podLabels.
+# For the hook Jobs, and for their pods and the test's. These pods also inherit podLabels, except istio.io/rev.
+# A sidecar that does not exit blocks every upgrade. So of the labels and annotations whose key contains `inject`, these pods inherit only
+# the opt-outs, with the value `false` or `disabled`. To opt out only these pods, use podLabels or podAnnotations here.
 preUpgradeJob:
   annotations: {}
   podLabels: {}

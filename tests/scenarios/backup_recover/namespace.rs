@@ -55,7 +55,7 @@ fn procedure_recovers_one_namespace() {
 /// Runs the procedure's commands, and then the one that they print. `point` is an option, and
 /// `variables` set the connection.
 pub fn follow_manual(url: &str, namespace: &str, point: &str, variables: &str) {
-    let page = page("continuous-backup.md");
+    let page = page("backup.md");
     let section = page
         .split("\n#")
         .find(|section| section.starts_with("## Recover a Kubernetes namespace"))

@@ -53,6 +53,21 @@
 //!   conditional write, work is only repeated.
 //! - A member extends a timeline only if its own log has the timeline's last entry.
 //! - No wall clock decides which member uploads, or deletes a restorable state.
+//!
+//! # Failures and restarts
+//!
+//! | Situation | Result |
+//! |---|---|
+//! | A ZooKeeper ensemble has an empty log, as after a restore | A server logs one transaction that changes nothing, with which the timeline begins |
+//! | A member stops | It spends up to 2 s on its last writes |
+//! | All members' machines have restarted, or the cluster was recovered | The members wait for three intervals, in case they are a copy and the original still runs. If they stop before, their writes are archived after the next start |
+//! | A copy with the original's addresses starts while the original cannot write | The copy continues the archive, as after a recovery. The original takes it back, but needs an adoption if it has restarted and the copy was still running |
+//! | The archive rejects all writes | The members still delete expired objects. `verify` reports them as missing until the archive accepts writes again |
+//! | An object is lost | Every few minutes, or up to an hour for a large archive, the holder lists the objects. It then reads from the newest base snapshot, and from the first and the largest segment after it, and replaces the base snapshot if necessary |
+//! | The manifest is lost | An adoption takes it from the last segment |
+//! | A restore needs a damaged base snapshot | It uses an earlier one if possible |
+//!
+//! Retention keeps the newest base snapshot that is older than the limit, and everything after it.
 
 #![no_std]
 #![forbid(unsafe_code)]

@@ -25,6 +25,18 @@
 //! time. A stale or wrong announcement can therefore cost an election, but never a write. Priority
 //! strictly increases with each such transfer, so transfers cannot form a cycle. While all known
 //! priorities are the default, the policy does nothing.
+//!
+//! # Other transfers
+//!
+//! | Event | Behavior |
+//! |---|---|
+//! | Graceful shutdown | The healthy voter with the highest priority takes over, without probation |
+//! | Hung state machine | The same. The former leader declines priority transfers for 5 minutes, and for as long as the hang lasts |
+//! | Slow disk | The former leader declines until a log write is fast again |
+//! | ZooKeeper restore | The restoring server keeps leadership until the restore ends |
+//!
+//! A member needs several seconds to notice a silently broken link. A transfer in that window can
+//! fail and cost an election.
 
 mod announcement;
 mod lag;

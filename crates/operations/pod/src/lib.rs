@@ -6,6 +6,12 @@
 //!   agent thread   each round: reads the size, polls the pods, observes the server, acts                       agent, poller
 //!   port thread    serves the report and the probes                                                            port
 //! ```
+//!
+//! The leader adds one pod at a time, and each catches up before it votes. A pod that does not
+//! catch up blocks no other change: another etcd pod that waits to join takes its turn after 15
+//! minutes, or after 20 s without a connection. When the size shrinks, the surplus pods turn
+//! unready. After 10 s, the leader removes one member at a time, if the members that stay can form
+//! a quorum. A removed pod stays alive and unready.
 
 #![forbid(unsafe_code)]
 

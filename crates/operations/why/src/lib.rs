@@ -1,6 +1,11 @@
 //! `quorate why`: merges the members' journals to report the current leader, when it was elected,
 //! and why the previous leader lost leadership. It names a cause only if the journals show it, and
 //! otherwise says what they cannot tell.
+//!
+//! It distinguishes crashes, reboots, pauses, shutdowns, transfers, removals, stalled or full
+//! disks, a stalled state machine, firewalls, partitions, one-way packet loss, quorum loss and an
+//! election timeout that is too short. It also reports clock jumps. An outage counts from the last
+//! evidence that the old leader had a quorum.
 
 #![forbid(unsafe_code)]
 

@@ -8,6 +8,8 @@
 //! ```text
 //!   socket ◀── output ◀── fill ── │ bytes │ cursor │ bytes │ cursor │ tail │ ◀── replies, small events
 //! ```
+//!
+//! A chunk has 1 MiB, or as little as 16 KiB when many clients share the memory.
 
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::Connection;

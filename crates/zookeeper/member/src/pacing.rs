@@ -14,6 +14,11 @@
 //!
 //! Events that outgrow the [memory](crate::backpressure::SharedMemory) nevertheless disconnect their
 //! watchers.
+//!
+//! The allowance is an eighth of the buffers. A watcher has stopped reading after two seconds, and
+//! events are not slowed below 1 MB/s for all watchers together. A Java leader does not slow down,
+//! and neither does any leader for an observer that follows a master. Such a server pauses only
+//! until it is behind by a sixteenth of the buffers.
 
 use crate::connection::ConnectionStage;
 use crate::{Connections, ServerView};

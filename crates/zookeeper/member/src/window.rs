@@ -14,6 +14,9 @@
 //! The log is one queue, so a write waits for all that another connection has in flight, long
 //! before any limit is near. The pipeline limit is what the ensemble can process in about the usual
 //! time of one commit. It therefore grows with the latency of disks and links.
+//!
+//! That limit is 32 KB per millisecond of a commit. A write counts as its size plus 512 bytes, and
+//! about 50 small writes or one large one always fit.
 
 use crate::ConnectionId;
 use crate::table::ConnectionTable;

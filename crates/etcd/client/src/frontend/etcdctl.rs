@@ -1,4 +1,27 @@
 //! `etcdctl`, with the flags, output and exit codes of etcd 3.6.
+//!
+//! | Exit code | Meaning |
+//! |---|---|
+//! | 1 | The request failed, or a command or flag is unknown |
+//! | 2 | Authentication or a lease query failed |
+//! | 3 | Invalid input for `txn` or `watch -i`, or the prefix of `check` is in use |
+//! | 4 | Unsupported flag value, such as an output format |
+//! | 5 | A watch was canceled, or `snapshot save` failed |
+//! | 128 | Invalid arguments |
+//!
+//! `lock NAME COMMAND` exits with the code of the command.
+//!
+//! `docs/commands.md` lists the differences from Go's tool that can break a script. The others are:
+//!
+//! | Case | Go 3.6 | Quorate |
+//! |---|---|---|
+//! | A flag and its variable are both set | Fails | The flag takes precedence |
+//! | Default of `--max-request-bytes` | 2 MiB | The member's limit |
+//! | Control characters on a terminal | Printed | Escaped |
+//! | `snapshot save` with several endpoints | Fails | Uses one of them |
+//! | `check` | One connection per client | The clients share 15 connections |
+//! | `member list -w json --hex` | `clientURLs` | Also 3.5's `clientURLS` |
+//! | `lease … -w protobuf` | Only the header | The whole response |
 
 use super::syntax::{self, Parsed};
 use super::{exit_code, run_tool_command};

@@ -9,6 +9,9 @@
 //! A page has one part per group. A part is read through the index ([`super::walk`]), or by a scan
 //! that all remaining parts share. A page that needs the disk is read from a [`ReadView`] on
 //! another thread. History is immutable, so such a page cannot be stale.
+//!
+//! A page has about 256 KiB. A range with up to 1,024 keys, or with few events, is read through the
+//! index, which takes 32 bytes per changed key.
 
 use super::collect::{Collected, Collector, build_event};
 use super::selector::Selector;

@@ -7,6 +7,25 @@
 //! Streams and calls share half of the memory limit. An idle stream never frees its memory, so a
 //! call that had to compete with streams could be rejected forever. Each therefore has a budget of
 //! its own, and calls may also use what the streams leave unused.
+//!
+//! Under a memory limit, unread responses and large requests may take a quarter of it each. Streams
+//! get at most three quarters of their half. With a limit of 256 MiB, one connection can open about
+//! 16,000 small calls or 2,000 large requests (4,000 or 1,200 if streams have all their memory),
+//! and 5,600 watch streams. All connections together get about 11,000 watch streams.
+//!
+//! A connection that collected its last large response within a second may exceed the limit for
+//! responses by half, so that many slow connections do not delay it.
+//!
+//! # Watch responses
+//!
+//! Over HTTP/2, a watch response is encoded in pieces as the client reads it, and never waits for
+//! memory. Unread streams therefore delay no other watch of their connection.
+//!
+//! | Response | Memory of its stream |
+//! |---|---|
+//! | A revision that is streamed from the store, which reads it twice per watcher | A piece of up to 2 MiB. While response memory is scarce 16 KiB, for each of which the value is read again |
+//! | JSON over HTTP/2 | The JSON of 16 KiB |
+//! | JSON over HTTP/1.1 or a WebSocket | The JSON of one response of up to 8 MiB, or of 256 KiB of a larger one. It waits for response memory |
 
 pub(super) mod frozen;
 pub(super) mod retry;

@@ -11,6 +11,10 @@
 //! If the ensemble's node of such a name is not the archived one by its creation, the command
 //! writes neither its data nor its descendants, even with `--overwrite`. Equal data proves nothing,
 //! because the jobs of a queue can be equal.
+//!
+//! The marker is the entry `ip:0.0.0.0/32`. A counter is raised with the child `quorate-copy`, and
+//! only if an archived child, even an ephemeral one, has a name that ends in ten digits. A counter
+//! that is over a million behind stays unchanged.
 
 mod archived;
 mod execute;

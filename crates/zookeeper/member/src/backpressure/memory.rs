@@ -8,6 +8,8 @@
 //! requests. The oldest waiter that holds little is therefore *exempt* for one request. That also
 //! keeps a stream of smaller requests from starving a large one. A reply above a quarter of the
 //! limit always takes the exemption, so only one is in memory at a time.
+//!
+//! A client that collected its last large reply within a second may exceed the limit by half.
 
 use crate::backpressure::SMALL_BUFFER_BYTES;
 use crate::connection::{Connection, ConnectionStage, WaitingRequest};

@@ -1,5 +1,9 @@
 //! The last resort against clients that have stopped reading. The rule bounds each of them, but
 //! many can fill the memory for good.
+//!
+//! Memory is taken back only if a connection that holds less than a sixteenth of it has to wait. A
+//! client on a slow or lossy link is not frozen: the member asks the kernel whether data is in
+//! flight. Nor is a client that reads some of its streams.
 
 use crate::budget::Budget;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! Receives request messages. A large one waits for memory while flow control keeps its data at the
 //! client.
+//!
+//! A slow upload counts with the bytes that have arrived, and its announced size counts only in its
+//! first second. A complete large request counts three times, for its copies in the log.
 
 use super::frozen::{CHECK_INTERVAL, FROZEN_TIME};
 use super::retry::overloaded;
