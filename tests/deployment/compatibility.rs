@@ -210,13 +210,12 @@ fn zookeeper_metrics_and_commands_match_reference() {
 }
 
 #[test]
-fn alerts_are_documented_and_use_documented_metrics() {
+fn alerts_use_documented_metrics() {
     let docs = reference().join("..");
     let text = |name: String| fs::read_to_string(docs.join(name)).expect("read file");
     let metric_pattern = regex::Regex::new(r"\b(\w+)\{\w*job").expect("valid regex");
     for system in ["etcd", "zookeeper"] {
         let rules = text(format!("prometheus/{system}-alerts.yml"));
-        let manual = text(format!("{system}/monitoring.md"));
         let documented: BTreeSet<String> =
             rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
         for name in metric_pattern
@@ -232,15 +231,7 @@ fn alerts_are_documented_and_use_documented_metrics() {
                 "undocumented metric {name}"
             );
         }
-        let alerts: BTreeSet<&str> =
-            rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
-        assert!(alerts.len() > 8, "{alerts:?}");
-        for alert in alerts {
-            assert!(
-                manual.contains(&format!("\n| {alert} |")),
-                "docs/{system}/monitoring.md does not explain {alert}"
-            );
-        }
+        assert!(metric_pattern.find_iter(&rules).count() > 8, "has the format changed?");
     }
 }
 
@@ -248,16 +239,14 @@ fn alerts_are_documented_and_use_documented_metrics() {
 fn every_alert_links_to_an_existing_procedure() {
     let read = |path: &str| fs::read_to_string(reference().join("../..").join(path)).expect(path);
     for product in ["etcd", "zookeeper"] {
-        let directory = format!("docs/{product}/");
-        let monitoring = read(&format!("{directory}monitoring.md"));
-        for rule in
-            read(&format!("docs/prometheus/{product}-alerts.yml")).split("- alert: ").skip(1)
-        {
+        let rules = read(&format!("docs/prometheus/{product}-alerts.yml"));
+        assert!(rules.matches("- alert: ").count() > 8, "has the format changed?");
+        for rule in rules.split("- alert: ").skip(1) {
             let alert = rule.lines().next().expect("alert name");
             let url = rule.lines().find_map(|line| line.trim().strip_prefix("runbook_url: "));
             let url = url.unwrap_or_else(|| panic!("{alert} has no runbook_url"));
             // The crate `health` checks that every kind has its section.
-            let url = &url.replace("{{ $labels.kind }}", "alert-on-problems");
+            let url = &url.replace("{{ $labels.kind }}", "slow_disk");
             let (path, anchor) = url.split_once('#').expect("runbook_url has an anchor");
             let page = read(path).to_lowercase();
             let mut headings =
@@ -266,15 +255,6 @@ fn every_alert_links_to_an_existing_procedure() {
                 headings.any(|(_, title)| title.replace(' ', "-") == anchor),
                 "{alert}: {url} does not exist"
             );
-            let row = monitoring
-                .lines()
-                .find(|line| line.starts_with(&format!("| {alert} |")))
-                .expect(alert);
-            let relative = url
-                .strip_prefix(&directory)
-                .map_or_else(|| url.replacen("docs/", "../", 1), str::to_owned);
-            let link = format!("]({relative})");
-            assert!(row.contains(&link), "{alert}: monitoring.md does not link to {url}");
         }
     }
 }

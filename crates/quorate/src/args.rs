@@ -67,14 +67,12 @@ pub(crate) enum Command {
     },
     /// Check the data directory of a stopped member for corruption
     #[command(
-        after_help = "Exit status: 0 if the data is intact, 1 if it is corrupt, 2 if it could not be \
-             checked."
+        after_help = salvage::VERIFY_HELP
     )]
     Verify(salvage::VerifyArgs),
     /// Copy the readable data of a stopped member to a new single member, and list what is lost
     #[command(
-        after_help = "Exit status: 0 if nothing was lost, 1 if the output lacks some data, 2 if nothing was \
-             written."
+        after_help = salvage::SALVAGE_HELP
     )]
     Salvage(salvage::SalvageArgs),
     /// Explain why the leader changed, from the members' journals

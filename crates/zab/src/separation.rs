@@ -156,8 +156,8 @@ impl fmt::Display for SplitDecision {
             SplitDecision::IgnoresPeer { peer: NodeId(peer), is_empty: false } => {
                 write!(
                     f,
-                    "ignoring the votes of server {peer}, which belongs to a separate ensemble: \
-                     compare the server lines"
+                    "ignoring the votes of server {peer}, which belongs to a separate ensemble. \
+                     Delete its line here, or empty its data directory so that it joins"
                 )
             }
             SplitDecision::Superseded { peer: NodeId(peer) } => write!(

@@ -1,5 +1,5 @@
-//! Runs the commands in docs/etcd and docs/zookeeper on unusual keys and values, and README.md's
-//! etcdctl and zkCli commands.
+//! Runs each product's commands in the manual on unusual keys and values, and README.md's etcdctl
+//! and zkCli commands.
 //!
 //! The runbooks are in `etcd_runbooks` and `zookeeper_runbooks`.
 
@@ -131,6 +131,14 @@ pub fn etcd_config(member: u16) -> String {
     file(&page("etcd/setup.md"), "m1.yml").lines().map(|line| adapt(line) + "\n").collect()
 }
 
+/// Fails if a changed format or heading hides the guide's commands or its shared pages.
+fn assert_guide_is_complete(lines: &[String]) {
+    assert!(lines.len() > 20, "{lines:#?}");
+    for shared in ["/quorate/journal", "quorate why"] {
+        assert!(lines.iter().any(|line| line.contains(shared)), "no {shared} in {lines:#?}");
+    }
+}
+
 /// Runs the commands in docs/etcd.
 struct EtcdOperator {
     page: String,
@@ -198,7 +206,7 @@ impl EtcdOperator {
                 line => drop(self.shell.run(line)),
             }
         }
-        assert!(lines.len() > 25, "{lines:#?}");
+        assert_guide_is_complete(&lines);
     }
 }
 
@@ -292,7 +300,7 @@ impl ZookeeperOperator {
                 }
             }
         }
-        assert!(lines.len() > 25, "{lines:#?}");
+        assert_guide_is_complete(&lines);
     }
 }
 

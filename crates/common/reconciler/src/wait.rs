@@ -117,7 +117,9 @@ impl Wait {
             }
             Wait::ForeignData => {
                 "other pods have run a cluster with another history than this volume's. Decide \
-                 which data to keep, and delete the volume claims and pods that have the other"
+                 which data to keep, and delete the volume claims and pods that have the other. If \
+                 a Pending pod then keeps the rest waiting, remove the file `foreign` in their \
+                 --dir and delete those pods"
                     .into()
             }
             Wait::Superseded { survivor } => {
@@ -134,7 +136,9 @@ impl Wait {
             }
             Wait::Outdated { newer_pod } => format!(
                 "this volume is an old copy: {} has a later membership. To rejoin, delete this pod \
-                 and its volume claim. To return to the old data, delete those of the other pods",
+                 and its volume claim. To return to the old data, delete those of the other pods. \
+                 If you have restored all volumes since, remove the file `outdated` in this pod's \
+                 --dir and delete the pod",
                 names.pod(*newer_pod)
             ),
             Wait::Draining { size } => {

@@ -14,7 +14,55 @@ use serde::Serialize;
 use std::fmt::Display;
 use std::time::Duration;
 
+const TOP_HELP: &str = "\
+Prefixes:
+  A prefix ends at a slash, or at other punctuation in etcd keys without one.
+  Rows do not overlap, except that indented lines show the largest parts of the
+  row above. (other) marks the rest of a split prefix. Keys are distinguished up
+  to 256 bytes and 16 levels. Control characters, backslashes and invalid UTF-8
+  are printed as \\xNN.
+
+Space:
+  One member scans its data, and caches the result. Sizes are exact, unless a
+  compaction runs during the scan.
+
+Load:
+  Counts are exact below about 250 small requests per second. Above that, they
+  are sampled, and rare requests may be missing. ± (in JSON, requests_error and
+  bytes_error) is the margin of error. Rows are ranked by their share of the
+  requests plus their share of the bytes.
+
+  A busy connection has its own row, with its port. The other connections of a
+  host and user share a row without a port, which reveals a client that
+  reconnects for every request. CONNECTIONS counts the sampled connections.
+
+  A range counts toward its start, and a transaction or multi toward its first
+  key. Bytes cover requests and responses, including etcd's watch events. They
+  omit keep-alive responses, and ZooKeeper's pings, watch events and replies to
+  writes.
+
+HTTP:
+  POST /quorate/top is served on etcd's client port and on ZooKeeper's admin
+  port, never on a metrics port or to a web page. Send Authorization as for
+  etcd's JSON gateway or ZooKeeper's snapshot command. The query parameters are:
+
+    show    space (default), count, load, huge-prefix or noisy-client
+    prefix  percent-encoded; not for noisy-client
+    limit   1 to 100 rows; default 10
+    window  1 to 60 seconds of load; default 60
+
+  The response holds the latest result and its age_ms, and never waits. The
+  request starts a new computation if refresh_in_ms is 0. Repeat it while result
+  is null or too old.
+
+  A ZooKeeper session gets the same response from getData on
+  /zookeeper/quorate/top? followed by the parameters. A czxid other than 0 means
+  that a client has created a node with that path.
+
+Exit status: 1 if no member provided the requested space or load.";
+
 #[derive(Args, Clone, Debug)]
+#[command(after_long_help = TOP_HELP)]
 pub struct TopArgs {
     /// Show only this prefix, in more detail. Write arbitrary bytes as \xNN
     prefix: Option<String>,

@@ -1,5 +1,13 @@
 //! Decides at startup whether a corrupt WAL can be repaired. [`LogRepair`] rewrites it, and Raft
 //! recovers the lost entries.
+//!
+//! - If an intact data file covers the corrupt entries, even the only member drops them.
+//! - Later entries are recovered from the leader, which costs one election. If the end of the WAL
+//!   was lost after a crash, that leader must be elected without this member's vote. Until then,
+//!   `to-etcd`, `recover` and `restore` reject the directory.
+//! - If a majority has lost entries, the members vote only for one whose log provably has them.
+//! - The member stops if it is the only voter and has lost entries, or if both `wal-summary` and
+//!   the latest vote in the WAL are lost.
 
 use crate::data::{self, DataError, DataFile, DataFileDir, DataFileOptions};
 use crate::directory::{LockedDir, lock_dirs};

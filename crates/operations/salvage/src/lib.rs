@@ -20,7 +20,7 @@ mod output;
 mod report;
 mod zookeeper;
 
-pub use args::{SalvageArgs, VerifyArgs};
+pub use args::{SALVAGE_HELP, SalvageArgs, VERIFY_HELP, VerifyArgs};
 
 use anyhow::{Result, anyhow, bail};
 use cli::progress::with_progress;

@@ -111,7 +111,8 @@ impl Memberships {
                     present = voter_ids(&configuration),
                     "zoo.cfg lists no majority of the previous voters, so its servers form a \
                      separate ensemble. Later writes through the omitted servers will not reach \
-                     them"
+                     them. If that is not intended, restore the server lines before a quorum of \
+                     these servers has restarted"
                 );
                 continue;
             }
@@ -155,7 +156,7 @@ impl Memberships {
                     present = voter_ids(&configuration),
                     "membership changed: the previous membership also counts toward quorums. Keep \
                      removed servers running until the remaining ones serve with the new lines. If \
-                     the quorum is lost, start them again; see docs/problems.md#keep-clusters-apart"
+                     the quorum is lost, start them again; see docs/problems.md#membership_blocked"
                 );
             }
         }

@@ -50,6 +50,18 @@
 //!   data.
 //! - The log must cover the range from the newest valid snapshot to the newest snapshot, or
 //!   [`open`] fails. [`open_and_repair`] then waits for a leader's history.
+//!
+//! # Corruption at startup
+//!
+//! - A snapshot is skipped if an older one and the log reach the same zxid.
+//! - Transactions that a snapshot covers are not needed. In an ensemble, the log up to them is
+//!   removed.
+//! - Any other snapshot or transaction, or `currentEpoch`, needs a repair from the leader.
+//! - `quorate.servers` is restored from its copy. A missing file forces a membership change.
+//! - `quorate.synced` is rewritten, and corrupt lines of the journal are skipped.
+//! - A corrupt `acceptedEpoch` stops the server, which could otherwise break a promise to a leader.
+//!
+//! Transactions and snapshots have ZooKeeper's Adler-32 checksums. `myid` has none.
 
 mod damage;
 mod directory;

@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: etcd members are down.
           description: 'Cluster "{{ $labels.job }}": {{ $value }} members are down or unreachable from their peers.'
-          runbook_url: docs/problems.md#a-member-is-down
+          runbook_url: docs/problems.md#member_down
 
       - alert: etcdInsufficientMembers
         expr: |
@@ -40,7 +40,7 @@ groups:
         annotations:
           summary: An etcd member has no leader.
           description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has no leader.'
-          runbook_url: docs/problems.md#no-leader
+          runbook_url: docs/problems.md#no_leader
 
       - alert: etcdHighNumberOfLeaderChanges
         # Each member that has restarted explains one election.
@@ -54,7 +54,7 @@ groups:
         annotations:
           summary: The etcd leader changes frequently.
           description: 'Cluster "{{ $labels.job }}": {{ $value }} leader changes in 15 minutes. Each member logs the cause.'
-          runbook_url: docs/problems.md#frequent-leader-changes
+          runbook_url: docs/problems.md#frequent-etcd-leader-changes
 
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
@@ -67,7 +67,7 @@ groups:
         annotations:
           summary: Over 1% of etcd requests fail.
           description: 'Cluster "{{ $labels.job }}": {{ $value }}% of {{ $labels.grpc_method }} calls fail on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#requests-fail
+          runbook_url: docs/problems.md#etcd-requests-fail
 
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: Over 5% of etcd requests fail.
           description: 'Cluster "{{ $labels.job }}": {{ $value }}% of {{ $labels.grpc_method }} calls fail on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#requests-fail
+          runbook_url: docs/problems.md#etcd-requests-fail
 
       - alert: etcdGRPCRequestsSlow
         # The excluded methods wait for another client, hash a password, or process the whole database.
@@ -103,7 +103,7 @@ groups:
         annotations:
           summary: etcd peer latency is high.
           description: 'Cluster "{{ $labels.job }}": p99 round-trip time from {{ $labels.instance }} to {{ $labels.To }} is {{ $value }} s.'
-          runbook_url: docs/problems.md#slow-network
+          runbook_url: docs/problems.md#slow_link
 
       - alert: etcdHighNumberOfFailedProposals
         expr: rate(etcd_server_proposals_failed_total{job=~".*etcd.*"}[15m]) > 5
@@ -112,7 +112,7 @@ groups:
         annotations:
           summary: etcd proposals are failing.
           description: 'Cluster "{{ $labels.job }}": {{ $value }} proposals per second fail on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#requests-fail
+          runbook_url: docs/problems.md#etcd-requests-fail
 
       - alert: etcdHighFsyncDurations
         expr: |
@@ -123,7 +123,7 @@ groups:
         annotations:
           summary: etcd WAL fsync latency is high.
           description: 'Cluster "{{ $labels.job }}": p99 WAL fsync latency is {{ $value }} s on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#slow-disk
+          runbook_url: docs/problems.md#slow_disk
 
       - alert: etcdHighFsyncDurations
         expr: |
@@ -134,7 +134,7 @@ groups:
         annotations:
           summary: etcd WAL fsync latency is critical.
           description: 'Cluster "{{ $labels.job }}": p99 WAL fsync latency is {{ $value }} s on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#slow-disk
+          runbook_url: docs/problems.md#slow_disk
 
       - alert: etcdHighCommitDurations
         expr: |
@@ -145,7 +145,7 @@ groups:
         annotations:
           summary: etcd data file commits are slow.
           description: 'Cluster "{{ $labels.job }}": p99 commit latency is {{ $value }} s on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#slow-disk
+          runbook_url: docs/problems.md#slow_disk
 
       - alert: etcdBackendQuotaLowSpace
         expr: (etcd_mvcc_db_total_size_in_bytes{job=~".*etcd.*"} / etcd_server_quota_backend_bytes{job=~".*etcd.*"})*100 > 95
@@ -154,7 +154,7 @@ groups:
         annotations:
           summary: An etcd member is near its quota.
           description: 'Cluster "{{ $labels.job }}": {{ $value }}% of the quota is used on {{ $labels.instance }}. Compact, or raise the quota.'
-          runbook_url: docs/problems.md#database-space-exceeded
+          runbook_url: docs/storage.md#quota
 
       - alert: etcdExcessiveDatabaseGrowth
         # The size falls at each compaction, and starts at zero on a new member.
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: The etcd database is growing rapidly.
           description: 'Cluster "{{ $labels.job }}": usage grew by {{ $value }}% of the quota in four hours.'
-          runbook_url: docs/problems.md#rapid-database-growth
+          runbook_url: docs/problems.md#quota_low
 
       # Only Quorate exports the metrics of the remaining rules.
       - alert: etcdProblem
@@ -192,4 +192,4 @@ groups:
         annotations:
           summary: An etcd member has lost audit records.
           description: 'Cluster "{{ $labels.job }}": {{ $labels.instance }} has lost audit records in the last 15 minutes.'
-          runbook_url: docs/logs.md#slow-or-full-disk
+          runbook_url: docs/logs.md#lost-records

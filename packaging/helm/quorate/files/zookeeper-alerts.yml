@@ -12,7 +12,7 @@ groups:
         annotations:
           summary: A ZooKeeper server is down.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} is unreachable.'
-          runbook_url: docs/problems.md#a-server-is-down
+          runbook_url: docs/problems.md#member_down
 
       - alert: ZooKeeperNoLeader
         # A standalone server has no leader, and never looks for one. A pod without an address is no target, so `up` may count only one.
@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: The ZooKeeper ensemble has no leader.
           description: 'Ensemble "{{ $labels.job }}": no server is the leader.'
-          runbook_url: docs/problems.md#no-leader-zookeeper
+          runbook_url: docs/problems.md#no_leader
 
       - alert: ZooKeeperFollowersMissing
         expr: synced_followers{job=~".*zookeeper.*"} < quorum_size{job=~".*zookeeper.*"} - 1
@@ -38,7 +38,7 @@ groups:
         annotations:
           summary: ZooKeeper followers are missing.
           description: 'Ensemble "{{ $labels.job }}": leader {{ $labels.instance }} has only {{ $value }} synced followers.'
-          runbook_url: docs/problems.md#followers-are-missing
+          runbook_url: docs/problems.md#member_isolated
 
       - alert: ZooKeeperManyElections
         # Each member that has restarted explains one election.
@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: ZooKeeper elections are frequent.
           description: 'Ensemble "{{ $labels.job }}": {{ $value }} elections in 15 minutes.'
-          runbook_url: docs/problems.md#frequent-elections
+          runbook_url: docs/problems.md#frequent-zookeeper-elections
 
       - alert: ZooKeeperSlowDisk
         expr: rate(fsynctime_sum{job=~".*zookeeper.*"}[5m]) / rate(fsynctime_count{job=~".*zookeeper.*"}[5m]) > 100
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: ZooKeeper fsync latency is high.
           description: 'Ensemble "{{ $labels.job }}": average fsync latency is {{ $value }} ms on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#high-latency-zookeeper
+          runbook_url: docs/problems.md#high-latency
 
       - alert: ZooKeeperSlowWrites
         expr: rate(updatelatency_sum{job=~".*zookeeper.*"}[5m]) / rate(updatelatency_count{job=~".*zookeeper.*"}[5m]) > 200
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: ZooKeeper write latency is high.
           description: 'Ensemble "{{ $labels.job }}": average write latency is {{ $value }} ms on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#high-latency-zookeeper
+          runbook_url: docs/problems.md#high-latency
 
       - alert: ZooKeeperRequestsWait
         expr: outstanding_requests{job=~".*zookeeper.*"} > 500
@@ -78,7 +78,7 @@ groups:
         annotations:
           summary: A ZooKeeper server has a request backlog.
           description: 'Ensemble "{{ $labels.job }}": {{ $value }} requests are outstanding on {{ $labels.instance }}.'
-          runbook_url: docs/problems.md#request-backlog
+          runbook_url: docs/problems.md#high-latency
 
       - alert: ZooKeeperFewFilesLeft
         expr: open_file_descriptor_count{job=~".*zookeeper.*"} / max_file_descriptor_count{job=~".*zookeeper.*"} > 0.8
@@ -87,7 +87,7 @@ groups:
         annotations:
           summary: A ZooKeeper server is running out of file descriptors.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
-          runbook_url: docs/problems.md#too-many-open-files
+          runbook_url: docs/problems.md#connection_limit
 
       - alert: ZooKeeperDataDiffers
         expr: increase(digest_mismatches_count{job=~".*zookeeper.*"}[10m]) > 0
@@ -95,7 +95,7 @@ groups:
         annotations:
           summary: A ZooKeeper server's data differs from the leader's.
           description: 'Ensemble "{{ $labels.job }}": {{ $labels.instance }} reported a digest mismatch.'
-          runbook_url: docs/problems.md#digest-mismatch
+          runbook_url: docs/problems.md#corruption
 
       # Only Quorate exports the metrics of the remaining rules.
       - alert: ZooKeeperProblem

@@ -1,5 +1,10 @@
 //! Fetches the snapshot that replaces a corrupt data file ([`etcd_storage::AwaitedSnapshot`]),
 //! while the member runs as a witness.
+//!
+//! Any intact Quorate peer can send it, even without a quorum. Go members send a snapshot only as
+//! the leader, and only if they have compacted their logs. If they form a quorum, the witness stops
+//! acknowledging entries to obtain one, and gives up after about 20 s. If the quorum needs the
+//! witness, it keeps acknowledging and waits.
 
 use crate::disk::{RepairSnapshot, SnapshotTransfers};
 use crate::error::FatalError;

@@ -1,4 +1,9 @@
 //! One pass of the background scrub: the metadata files, the data file and the WAL.
+//!
+//! Metadata files are rewritten from memory. The manifest, and a part of a segment that is intact
+//! in the page cache, are written back. Other corruption restarts the member, unless that would
+//! lose the last copy. If all files were moved or replaced, as for a restore, the pass changes
+//! nothing and reports an error.
 
 use super::{LogCommand, SnapshotTransfers};
 use consensus::Position;

@@ -73,7 +73,7 @@ fn error(disk: &Disk, reason: &str) -> FatalError {
     FatalError::Superseded(format!(
         "this member was superseded: {reason}. Its data is unchanged. To rejoin, move its data \
          directory aside and add it as a new member. To return to this data instead, stop the \
-         other cluster permanently and remove {}",
+         other cluster permanently and remove {}, and under RKE2 also its tombstone file",
         disk.describe(MARKER)
     ))
 }

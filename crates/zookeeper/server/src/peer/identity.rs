@@ -340,9 +340,18 @@ impl PeerIdentities {
             let host = address.map_or("an unknown address".to_owned(), |address| {
                 address.ip().to_canonical().to_string()
             });
+            let remedy = match stranger {
+                Stranger::OtherCluster => {
+                    ". If this server rejects all its peers, recover the ensemble from it, or \
+                     empty its data directory to join them. If they have the same data, as after \
+                     a rename under 0.3.0, remove only its version-2/quorate.identity"
+                }
+                Stranger::OtherPod(_) => ". Stop that pod if it runs on a copy of a volume",
+                _ => "",
+            };
             warn!(
                 "rejected the process at {host} as server {sid}: {stranger}. Check DNS and the \
-                 server lines; see docs/problems.md#keep-clusters-apart"
+                 server lines{remedy}; see docs/problems.md#keep-clusters-apart"
             );
         }
         io::Error::other(stranger)

@@ -103,7 +103,7 @@ async fn handshake(
                 warn!(
                     %peer, %established, newcomer = %from,
                     "two processes claim the same server id; keeping the existing connection. \
-                     Check for a cloned server"
+                     Stop the copy, or correct its myid"
                 );
                 return Ok(());
             }
