@@ -29,8 +29,7 @@ const INTRO: &str = "# Benchmarks on a cloud disk\n\nEach of three servers may w
      per second, as on a small cloud volume. A cgroup sets these limits.\nIt adds no latency, and \
      version 1 of cgroups does not limit the kernel's own writeback of unsynced data.\n\n`cargo \
      xtask bench disk` regenerates this page, and needs root. To run one row, pass it to `quorate \
-     bench` with `--cloud-disk`,\nand with `--threads 4`, `--peer go` or `--peer java`. [How a \
-     member shares its disk](../../docs/etcd/setup.md#disk-bandwidth).\n\n| Workload | Original | Requests \
+     bench` with `--cloud-disk`,\nand with `--threads 4`, `--peer go` or `--peer java`.\n\n| Workload | Original | Requests \
      per second | Quorate | Ratio | p99, ms | Quorate | Ratio |\n\
      |---|---|---:|---:|---:|---:|---:|---:|\n";
 
