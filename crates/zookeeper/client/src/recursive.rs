@@ -7,7 +7,7 @@ mod command;
 pub(crate) use command::{is_recursive, run};
 
 use crate::tree::{CONNECTION_LOSSES_MAX, Reconnect, try_pipeline};
-use crate::walk::{Node, Order, Walk};
+use crate::walk::{Node, Order, Parents, Walk};
 use anyhow::anyhow;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use std::io::IsTerminal;
@@ -120,11 +120,15 @@ impl<'a, C: Reconnect> Recursion<'a, C> {
     pub(crate) async fn delete(&mut self, root: &str, mut multi_nodes: usize) -> Result<()> {
         check_deletable(root).map_err(RecursionError::Other)?;
         self.sync(root).await?;
-        self.read(Walk::new(&[root], Order::ParentsFirst), |_, _, _| ()).await?;
+        let mut parents = Parents::default();
+        self.read(Walk::new(&[root], Order::ParentsFirst), |_, node, _| parents.record(node))
+            .await?;
 
         self.bar.set_message("Deleting");
+        // The first pass reads no leaf again. If one has got children since, a later pass does.
+        let mut parents = Some(parents);
         for _ in 0..DELETE_PASSES_MAX {
-            let mut walk = Walk::new(&[root], Order::ChildrenFirst);
+            let mut walk = Walk::new(&[root], Order::ChildrenFirst).with_parents(parents.take());
             let mut is_root_left = false;
             while let Some(targets) = self.next_targets(&mut walk, true).await? {
                 is_root_left = self.delete_batch(&targets, &mut multi_nodes).await?;

@@ -6,6 +6,8 @@
 //! The walk looks only a bounded distance ahead, and stores names instead of paths. So its memory
 //! grows with the child lists of the current node's ancestors, not with the size of the tree.
 
+use std::collections::HashSet;
+use std::hash::BuildHasher;
 use std::rc::Rc;
 use znodes::{ErrorCode, OpResponse, QueryOp, Stat};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
@@ -45,8 +47,25 @@ impl Node<'_> {
 /// Names that are each followed by a slash, or `None` for a leaf.
 type Names = Option<Rc<str>>;
 
+/// The nodes that had children during an earlier walk, as hashes of their paths.
+#[derive(Default)]
+pub(crate) struct Parents(HashSet<u64>);
+
+impl Parents {
+    pub(crate) fn record(&mut self, node: &Node<'_>) {
+        if node.names.is_some() {
+            self.0.insert(self.0.hasher().hash_one(node.path));
+        }
+    }
+
+    fn may_contain(&self, path: &str) -> bool {
+        self.0.contains(&self.0.hasher().hash_one(path))
+    }
+}
+
 pub(crate) struct Walk {
     order: Order,
+    parents: Option<Parents>,
     sets_watches: bool,
     /// The next step is last.
     stack: Vec<Step>,
@@ -100,6 +119,7 @@ impl Walk {
         };
         Walk {
             order,
+            parents: None,
             sets_watches: false,
             stack: roots.iter().rev().map(|root| enter(root.as_ref())).collect(),
             window: Vec::new(),
@@ -112,6 +132,12 @@ impl Walk {
     /// Selects whether the walk sets a child watch on each node.
     pub(crate) fn with_watches(self, sets_watches: bool) -> Walk {
         Walk { sets_watches, ..self }
+    }
+
+    /// With `parents`, the walk takes all other nodes for leaves, and visits them unread, with a
+    /// default stat.
+    pub(crate) fn with_parents(self, parents: Option<Parents>) -> Walk {
+        Walk { parents, ..self }
     }
 
     /// The number of nodes whose names are known so far.
@@ -127,10 +153,15 @@ impl Walk {
         while reads.len() < REQUESTS_MAX
             && path_bytes < PATH_BYTES_MAX
             && self.window.len() < WINDOW_STEPS_MAX
-            && let Some(step) = self.take_step()
+            && let Some(mut step) = self.take_step()
         {
-            if let Step::Enter { parent_len, name, state, .. } = &step {
+            if let Step::Enter { parent_len, name, state, .. } = &mut step {
                 descend(&mut path, *parent_len, name);
+                if let (State::Unread, Some(parents)) = (&state, &self.parents)
+                    && !parents.may_contain(&path)
+                {
+                    *state = State::Received(Ok(Stat::default()), None);
+                }
                 let children = match *state {
                     State::Unread => Some(0),
                     State::Counted(count) if names == 0 || names + count <= NAMES_MAX => {
