@@ -20,7 +20,7 @@ const LINKS: [&str; 8] = [
     "zkServer-initialize.sh",
 ];
 
-/// The documentation, every file that it links to, example configurations and the chart.
+/// The documentation, example configurations and the chart.
 const DOCUMENTS: [&str; 11] = [
     "LICENSE",
     "README.md",
@@ -33,6 +33,15 @@ const DOCUMENTS: [&str; 11] = [
     "docs",
     "packaging/helm",
     "packaging/settings",
+];
+
+/// The other files that the documentation links to. They keep their paths.
+const LINKED: [&str; 5] = [
+    "crates/raft-node/README.md",
+    "packaging/helm/quorate/values.yaml",
+    "tests/README.md",
+    "tests/chart/README.md",
+    "xtask/results",
 ];
 
 /// Stages the archive's contents, except for third-party licenses and the SBOM.
@@ -48,6 +57,11 @@ pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf> {
     run(Command::new("cp")
         .args(["-a", "--dereference"])
         .args(DOCUMENTS)
+        .arg(&content)
+        .current_dir(&release.tree))?;
+    run(Command::new("cp")
+        .args(["-a", "--parents"])
+        .args(LINKED)
         .arg(&content)
         .current_dir(&release.tree))?;
     write_units(release, &content, "/usr/local/bin")?;
