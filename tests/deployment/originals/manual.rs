@@ -5,7 +5,7 @@
 
 use crate::deployment::manual::{is_skipped, run_readme};
 use crate::deployment::zookeeper_runbooks::config;
-use crate::support::pages::{Shell, commands, file, guide, page};
+use crate::support::pages::{Shell, commands, file, guide, page, scripts};
 use crate::support::zookeeper::{Ensemble, Kind as Server, java, peers, succeeded};
 use crate::support::{Cluster, Kind, http_get, peer, quorate_binary, wait};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -151,7 +151,8 @@ struct EtcdOperator {
 impl EtcdOperator {
     fn new(etcdctl: &Path) -> EtcdOperator {
         let page = guide("etcd");
-        let mut shell = Shell::open(&page);
+        // The prose also names the TCP gateway's port, which is too far from the others to map.
+        let mut shell = Shell::open(&scripts(&page).concat());
         shell.program("etcdctl", etcdctl);
         shell.replace("/usr/local/bin", &shell.path("installed").display().to_string());
         shell.replace("target/release/quorate", &quorate_binary().display().to_string());
