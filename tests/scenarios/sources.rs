@@ -242,6 +242,7 @@ fn compacted_delete_is_listed_as_a_request() {
 
         let request = changes(&format!("{} /app/a --exact", data_dir(&cluster, 0))).pop().unwrap();
         assert!(request["index"].is_u64() && request["revision"].is_null(), "{request}");
+        assert!(changes(&format!("{} /app/a --to 2", data_dir(&cluster, 0))).is_empty());
         assert_eq!([&request["operation"], &request["range_end"]], ["delete", "/app0"]);
     });
 }
@@ -298,7 +299,37 @@ fn corrupt_or_missing_zookeeper_log_never_yields_an_old_state() {
         assert!(!listed.status.success() && text.ends_with("value=\"last\"\n"), "{listed:?}");
 
         fs::remove_file(&log).unwrap();
-        assert!(stderr_text(&quorate(&get)).contains("--data-log-dir"));
+        let empty = tempfile::tempdir().unwrap();
+        for line in [format!("{get} --data-log-dir {}", empty.path().display()), get] {
+            assert!(stderr_text(&quorate(&line)).contains("has no transaction log"), "{line}");
+        }
+    });
+}
+
+#[test]
+fn log_that_a_snapshot_has_replaced_is_a_gap() {
+    Spec { size: 3, ..Spec::new(Product::ZooKeeper) }.run(|mut cluster| {
+        let write = |cluster: &Cluster, value: &str| {
+            wait("a write", || cluster.client(1, TIMEOUT).put("/k", value.into()));
+        };
+        write(&cluster, "old");
+        let dir = data_dir(&cluster, 0);
+        wait("server 0 to log the write", || !changes(&format!("{dir} /k")).is_empty());
+        cluster.stop(&[0]);
+        write(&cluster, "new");
+
+        // This is what server 0 would receive from the leader of the next epoch.
+        let last = changes(&data_dir(&cluster, 1)).pop().unwrap();
+        let next_epoch = (backup::parse_version(&last["zxid"]) >> 32) + 1;
+        cluster.run(1, &format!("snapshot save {dir}/version-2/snapshot.{:x}", next_epoch << 32));
+
+        let get = format!("zk get /k --source {dir}");
+        assert_eq!(quorate(&get).stdout, b"new");
+        let earlier = quorate(&format!("{get} --at {}", last["time"].as_str().unwrap()));
+        assert!(stderr_text(&earlier).contains("lacks the transactions"), "{earlier:?}");
+        assert!(
+            stderr_text(&quorate(&format!("changes {dir}"))).contains("lacks the transactions")
+        );
     });
 }
 

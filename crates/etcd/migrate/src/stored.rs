@@ -137,6 +137,10 @@ impl StoredKeys {
     /// Returns the result with its first keys, and a cursor for the others.
     pub fn range(&self, request: RangeRequest) -> Result<(RangeResult, RangeCursor), StoredError> {
         let revision = if request.revision > 0 { request.revision } else { self.revision };
+        if revision > self.revision {
+            return Err(StoredError::Future { requested: revision, last: self.revision });
+        }
+
         let query = Query::Range(RangeRequest { revision, ..request });
         let begun = self.machine.read_view().begin_chunked(&query, 0);
         match begun.map_err(|error| self.explain(error))? {

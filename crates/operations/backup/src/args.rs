@@ -5,7 +5,7 @@ use anyhow::{Context, Result, anyhow};
 use archive::{Product, Target};
 use clap::{Args, Subcommand};
 use etcd_client::OutputArgs;
-use inspect::{parse_point, parse_time};
+use inspect::{parse_point, parse_target, parse_time};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -86,6 +86,9 @@ pub(crate) struct TargetArgs {
 #[derive(Args, Clone, Debug)]
 #[group(required = true, multiple = false)]
 struct PointArgs {
+    /// A revision, a zxid or a time, as for the commands that read a source
+    #[arg(long, value_name = "POINT", value_parser = parse_target)]
+    at: Option<Target>,
     /// A time in RFC 3339, such as 2026-03-01T14:05:00Z, a time from a server's log, or a duration
     /// before now, such as "10m ago"
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
@@ -103,8 +106,8 @@ struct PointArgs {
 
 impl TargetArgs {
     pub(crate) fn has_point(&self) -> bool {
-        let PointArgs { to_time, to_revision, to_zxid, latest } = self.point;
-        latest || to_time.or(to_revision).or(to_zxid).is_some()
+        let PointArgs { at, to_time, to_revision, to_zxid, latest } = self.point;
+        latest || at.is_some() || to_time.or(to_revision).or(to_zxid).is_some()
     }
 
     pub(crate) fn target(&self, product: Product) -> Result<Target> {
@@ -119,7 +122,7 @@ impl TargetArgs {
             (_, _, Some(_), _) => {
                 Err(anyhow!("this is etcd data, which has no zxids; use --to-revision"))
             }
-            _ => Ok(Target::Latest),
+            _ => Ok(self.point.at.unwrap_or(Target::Latest)),
         }
     }
 }

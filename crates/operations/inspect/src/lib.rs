@@ -27,7 +27,7 @@ pub use changes::{ChangesArgs, changes};
 pub use cluster::{ClusterArgs, GivenOption, OtherProduct};
 pub use diff::{DiffArgs, diff};
 pub use output::printable_name;
-pub use point::{parse_point, parse_time};
+pub use point::{parse_point, parse_target, parse_time};
 pub use source::{
     Archive, EtcdLoader, EtcdMachine, Loaded, MANIFEST_LOST, REPEATS_MAX, Source, TreeLoader,
     TreeMachine, open_keys, open_tree, parse_location,

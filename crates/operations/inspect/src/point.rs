@@ -30,7 +30,8 @@ pub fn parse_point(text: &str) -> Result<u64> {
     point.context("expected a revision such as 4711, or a zxid such as 0x100000002")
 }
 
-pub(crate) fn parse_target(text: &str) -> Result<Target> {
+/// Parses a revision, a zxid or a time.
+pub fn parse_target(text: &str) -> Result<Target> {
     let target =
         parse_point(text).map(Target::Point).or_else(|_| parse_time(text).map(Target::Time));
     target.map_err(|_| {

@@ -207,6 +207,9 @@ impl Kind {
             let mut start = Vec::new();
             let read = File::open(path).and_then(|file| file.take(4).read_to_end(&mut start));
             read.with_context(cannot_read)?;
+            if path.parent().is_some_and(|parent| parent.ends_with("wal")) {
+                bail!("{name} is a part of etcd's WAL; pass the whole data directory");
+            }
             return Ok(if start == LOG_MAGIC {
                 Kind::ServerDir(ServerDir::of_log(path))
             } else if SNAPSHOT_MAGICS.iter().any(|magic| start.starts_with(magic)) {

@@ -176,6 +176,10 @@ struct Export {
 
 impl Export {
     fn begin(name: &str, options: &CopyArgs) -> Result<Export> {
+        if name.contains("://") {
+            bail!("cannot export to the URL {name}; give the path of a file, such as ./snapshot");
+        }
+
         let file = PathBuf::from(name);
         if file.symlink_metadata().is_ok() && !options.overwrite {
             bail!("{name} exists; choose another name, or replace it with --overwrite");

@@ -8,7 +8,7 @@ pub(crate) enum RecoverError {
     Archive(anyhow::Error),
     #[error(transparent)]
     OtherProduct(#[from] inspect::OtherProduct),
-    #[error("an archive has many states; add --to-time, --to-revision, --to-zxid or --latest")]
+    #[error("an archive has many states; add --at with a revision, zxid or time, or --latest")]
     MissingPoint,
     #[error("invalid path {0:?}: expected an absolute path, such as /app")]
     InvalidPath(String),

@@ -28,7 +28,7 @@ use keyspace::{
 };
 use std::iter::Peekable;
 
-const LEASE_ENDED: &str = "lease ended";
+const LEASE_ENDED: &str = "lease expired or revoked";
 
 type Changes<'a> = Box<dyn Iterator<Item = Result<(Revision, KeyChange)>> + 'a>;
 
@@ -52,7 +52,7 @@ pub(super) fn print(source: &Source, printer: &mut Printer) -> Result<()> {
             let read = || StoredMember::read(dir, wal_dir, scratch.path());
             match with_progress("reading the data directory", read) {
                 Ok(member) => print_member(&member, printer),
-                Err(StoredError::Busy(_)) if printer.first_point() == 0 => {
+                Err(StoredError::Busy(_)) if !printer.has_range() => {
                     eprintln!(
                         "Note: Go etcd is writing to its database, so only the requests in its WAL \
                          are listed"
@@ -110,11 +110,12 @@ fn print_member(member: &StoredMember, printer: &mut Printer) -> Result<()> {
     let last_without_entry = revisions.peek().map_or(i64::MAX, |first| first.revision - 1);
     history.print(last_without_entry, &Record::default(), printer)?;
 
+    let compacted = keys.machine.status().compacted;
     wal.visit(0, |entry| {
         let index = entry.position.index;
         if let Some(command) = decode(&entry)? {
             let is_compacted = index < first_index;
-            let point = if is_compacted { 0 } else { history.revision.cast_unsigned() };
+            let point = history.revision.max(compacted).cast_unsigned();
             let request = requests::header(&entry, &command, point);
             requests::print_without_keys(&command, &request, printer)?;
             if is_compacted {
@@ -124,7 +125,8 @@ fn print_member(member: &StoredMember, printer: &mut Printer) -> Result<()> {
 
         let Some(found) = revisions.next_if(|found| found.index == index) else { return Ok(()) };
         let detail = found.is_revoked.then(|| LEASE_ENDED.to_owned());
-        let header = Record { author: found.author, detail, ..Record::default() };
+        let author = if found.is_revoked { revoker(found.author) } else { found.author };
+        let header = Record { author, detail, ..Record::default() };
         history.print(found.revision, &header, printer)
     })
 }
@@ -219,5 +221,14 @@ fn user_of(command: &Command) -> Bytes {
 }
 
 fn author_of(command: &Command) -> Author {
-    Author::of(user_of(command))
+    let author = Author::of(user_of(command));
+    if matches!(command.inner(), Command::LeaseRevoke { .. }) { revoker(author) } else { author }
+}
+
+/// The leader revokes an expired lease in the name of root.
+fn revoker(author: Author) -> Author {
+    match author {
+        Author::User(user) if user == keyspace::ROOT => Author::Candidates(vec![user]),
+        author => author,
+    }
 }

@@ -11,8 +11,8 @@ use serde_json::json;
 /// One change of a key or a node, or another logged operation.
 #[derive(Clone, Default)]
 pub(super) struct Record {
-    /// The revision or the zxid. For a request, the last revision before it, or 0 if that is
-    /// unknown.
+    /// The revision or the zxid. For a request, the last revision before it, or the compaction
+    /// revision.
     pub(super) point: u64,
     /// The index of an etcd request whose outcome is unknown.
     pub(super) index: Option<u64>,
@@ -73,6 +73,10 @@ impl<'a> Printer<'a> {
 
     pub(super) fn wants_values(&self) -> bool {
         self.args.values
+    }
+
+    pub(super) fn has_range(&self) -> bool {
+        self.args.from.or(self.args.to).is_some()
     }
 
     /// The revision or zxid of `--from`, or 0.

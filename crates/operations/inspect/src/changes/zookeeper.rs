@@ -52,12 +52,12 @@ fn print_log(dir: &ServerDir, printer: &mut Printer) -> Result<()> {
         };
 
         let position = txn.header.position;
-        let is_continuous = previous.is_some_and(|previous| previous.precedes_zxid(position));
-        if !is_continuous {
+        let gap = previous.and_then(|previous| dir.find_gap(previous, Some(position)));
+        if previous.is_none() || gap.is_some() {
             base = None;
             printer.lines.flush()?;
-            match previous {
-                Some(previous) => eprintln!("Warning: {}", dir.describe_gap(previous, position)),
+            match gap {
+                Some(gap) => eprintln!("Warning: {gap}"),
                 None if first.is_some() => {}
                 None => eprintln!("Note: the log begins with zxid {:#x}", position.zxid()),
             }
@@ -66,13 +66,8 @@ fn print_log(dir: &ServerDir, printer: &mut Printer) -> Result<()> {
         previous = Some(position);
 
         while let Some(snapshot) = snapshots.next_if(|snapshot| snapshot.position < position) {
-            // A leader's snapshot can replace whole epochs, which the zxids do not reveal.
-            let is_reached = base.as_ref().is_some_and(|base| {
-                base.tree.applied() >= snapshot.position || snapshot.position.index == 0
-            });
-            if !is_reached {
-                let is_adjacent = snapshot.position.precedes_zxid(position);
-                base = is_adjacent.then(|| Base::load(snapshot).ok()).flatten();
+            if base.is_none() && snapshot.position.precedes_zxid(position) {
+                base = Base::load(snapshot).ok();
             }
         }
 
@@ -84,6 +79,12 @@ fn print_log(dir: &ServerDir, printer: &mut Printer) -> Result<()> {
         Ok(!printer.has_passed_range)
     })?;
 
+    if !printer.has_passed_range
+        && let Some(gap) = dir.find_gap(previous.unwrap_or(start), None)
+    {
+        printer.lines.flush()?;
+        eprintln!("Warning: {gap}");
+    }
     match corruption {
         Some(detail) => bail!("{detail}, so changes are missing; read another server's directory"),
         None => Ok(()),

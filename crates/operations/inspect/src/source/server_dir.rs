@@ -6,6 +6,7 @@
 use super::tree;
 use anyhow::{Context, Error, Result, anyhow, bail};
 use archive::{Moment, Target};
+use cli::paths::resolved;
 use consensus::{Position, StateMachine};
 use std::path::{Path, PathBuf};
 use znodes::{Tree, Txn};
@@ -49,8 +50,8 @@ impl ServerDir {
 
         if let Some(log_dir) = log_dir {
             let logs = list(log_dir)?.logs;
-            if logs.is_empty() && !files.logs.is_empty() {
-                bail!("the transaction log is in {}; omit --data-log-dir", dir.display());
+            if logs.is_empty() && resolved(log_dir) != resolved(dir) {
+                bail!("{} has no transaction log; check --data-log-dir", log_dir.display());
             }
             files.logs = logs;
         }
@@ -85,8 +86,8 @@ impl ServerDir {
             };
 
             let position = txn.header.position;
-            if !tree.applied().precedes_zxid(position) {
-                bail!("{}; {SALVAGE_HINT}", self.describe_gap(tree.applied(), position));
+            if let Some(gap) = self.find_gap(tree.applied(), Some(position)) {
+                bail!("{gap}; {SALVAGE_HINT}");
             }
             if last.is_some_and(|last| position > last) {
                 next = Some(position);
@@ -99,6 +100,11 @@ impl ServerDir {
         let end = tree.applied().zxid();
         if let Some(corruption) = corruption {
             bail!("{corruption}; read it at zxid {end:#x} or earlier, or {SALVAGE_HINT}");
+        }
+        if last.is_none()
+            && let Some(gap) = self.find_gap(tree.applied(), None)
+        {
+            bail!("{gap}; {SALVAGE_HINT}");
         }
         match (last.filter(|last| *last != tree.applied()), next) {
             // Clients see the zxid that starts an epoch, although no transaction has it.
@@ -174,18 +180,35 @@ impl ServerDir {
         Ok(())
     }
 
-    pub(crate) fn describe_gap(&self, after: Position, before: Position) -> String {
-        format!(
+    /// Describes the transactions that are missing between `after` and the next logged one, or the
+    /// end of the data.
+    pub(crate) fn find_gap(&self, after: Position, next: Option<Position>) -> Option<String> {
+        // A leader's snapshot can replace the end of an epoch, which the zxids do not reveal.
+        let is_between =
+            |it: &&NamedFile| after < it.position && next.is_none_or(|next| it.position < next);
+        // No transaction has the zxid that starts an epoch, so only the nodes show what is missing.
+        let has_more = |it: &&NamedFile| {
+            it.position.index > 0
+                || !tree::load(&it.path).is_ok_and(|tree| tree.max_zxid() <= after)
+        };
+        let before = match next {
+            Some(next) if !after.precedes_zxid(next) => next,
+            Some(next) if next.epoch == after.epoch => return None,
+            _ => self.files.snapshots.iter().filter(is_between).find(has_more)?.position,
+        };
+
+        Some(format!(
             "the log of {} lacks the transactions between zxid {:#x} and zxid {:#x}",
             self.path.display(),
             after.zxid(),
             before.zxid()
-        )
+        ))
     }
 
     /// The last transaction before the first one that is later than `time_ms`.
     fn last_before(&self, time_ms: u64) -> Result<Position> {
         let mut last: Option<Position> = None;
+        let mut next = None;
         let mut uncertainty = None;
         self.visit_log(Position::ZERO, |item| {
             let header = match item {
@@ -201,14 +224,12 @@ impl ServerDir {
                 uncertainty = None;
                 return Ok(true);
             }
-            if let Some(last) = last.filter(|last| !last.precedes_zxid(header.position)) {
-                uncertainty = Some(self.describe_gap(last, header.position));
-            }
+            next = Some(header.position);
             Ok(false)
         })?;
 
         let time = Moment { time_ms, point: 0 }.time();
-        if let Some(uncertainty) = uncertainty {
+        if let Some(uncertainty) = uncertainty.or_else(|| self.find_gap(last?, next)) {
             bail!("the state at {time} is unknown, because {uncertainty}; {SALVAGE_HINT}");
         }
         last.with_context(|| {

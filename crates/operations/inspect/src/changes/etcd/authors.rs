@@ -16,7 +16,7 @@ use consensus::StateMachine;
 use etcd_migrate::Writes;
 use etcd_migrate::stored::StoredWal;
 use etcd_storage::Machine;
-use keyspace::{Command, KeyChange, PermissionQuery, Query};
+use keyspace::{Command, Compare, CompareFieldAndValue, KeyChange, PermissionQuery, Query};
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -47,6 +47,9 @@ struct Write {
     /// Whether the entry was permitted. Known only for a plain put or delete after the last change
     /// of permissions.
     is_permitted: Option<bool>,
+    /// Whether the entry is a put that would not fail by merely repeating an earlier one: it has no
+    /// condition, or one that names a revision.
+    is_distinct: bool,
 }
 
 enum WriteKind {
@@ -106,16 +109,19 @@ impl Authors {
             }
             effects.push_back((at.main, effect));
         }
-        Ok(Authors::of(&writes, effects.make_contiguous(), compacted > 0))
+
+        let earlier = match *wal.indexes.start() {
+            _ if compacted > 0 => Earlier::Compacted,
+            1 => Earlier::Nothing,
+            _ => Earlier::Stored,
+        };
+        Ok(Authors::of(&writes, effects.make_contiguous(), earlier))
     }
 
-    fn of(writes: &[Write], effects: &[(i64, Effect)], is_compacted: bool) -> Authors {
+    /// `earlier` applies if all effects have a match.
+    fn of(writes: &[Write], effects: &[(i64, Effect)], earlier: Earlier) -> Authors {
         let latest = match_backward(writes, effects);
-        let earlier = match is_compacted {
-            _ if latest.len() < effects.len() => Earlier::Stored,
-            true => Earlier::Compacted,
-            false => Earlier::Nothing,
-        };
+        let earlier = if latest.len() < effects.len() { Earlier::Stored } else { earlier };
 
         let matched = &effects[effects.len() - latest.len()..];
         let revisions = match_forward(writes, matched, &latest, earlier);
@@ -144,7 +150,13 @@ fn read_writes(machine: &Machine, wal: &StoredWal) -> Result<Vec<Write>> {
 
         let index = entry.position.index;
         let is_permitted = is_permitted(machine, &command);
-        let write = |kind| Write { index, user: user.clone(), kind, is_permitted };
+        let names_revision =
+            |compare: &&Compare| matches!(compare.operand, CompareFieldAndValue::Mod(1..));
+        let is_specific = Writes::of(&command).compares.iter().all(names_revision);
+        let write = |kind| {
+            let is_distinct = is_specific && matches!(kind, WriteKind::Put { .. });
+            Write { index, user: user.clone(), kind, is_permitted, is_distinct }
+        };
         writes.extend(write_kinds(&command).map(write));
         Ok(())
     })?;
@@ -211,11 +223,11 @@ fn match_forward(
     // The first write after the first possible entry of the previous revision.
     let mut start = 0;
     let mut is_start_exact = earlier == Earlier::Nothing;
-    // A delete from before the WAL also matches its repetition in the WAL.
+    // A change from before the WAL also matches its futile repetition in the WAL.
     let mut may_precede_wal = earlier == Earlier::Stored;
     for ((revision, effect), &last) in effects.iter().zip(latest) {
         let first = (start..last).find(|&at| writes[at].matches(effect)).unwrap_or(last);
-        may_precede_wal &= matches!(effect, Effect::Delete { .. });
+        may_precede_wal &= !writes[last].is_distinct;
 
         // A permitted delete always removes a key that exists.
         let is_first = is_start_exact
@@ -272,18 +284,27 @@ fn hash(bytes: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// A request is "USER put|del KEY", with "!" if it was denied and "?" if that is unknown. An
+    /// A request is "USER put|create|del KEY", with "!" if it was denied and "?" if that is unknown. An
     /// effect is "put|del KEY". Returns the user of each matched revision.
-    fn users(requests: &[&str], effects: &[&str], is_compacted: bool) -> Vec<String> {
+    fn users(requests: &[&str], effects: &[&str], earlier: Earlier) -> Vec<String> {
         let write = |(index, request): (usize, &&str)| {
             let words: Vec<&str> = request.split(' ').collect();
             let kind = match words[1] {
-                "put" => WriteKind::Put { key: hash(words[2].as_bytes()), value: Some(0) },
+                "put" | "create" => {
+                    WriteKind::Put { key: hash(words[2].as_bytes()), value: Some(0) }
+                }
                 _ => WriteKind::Delete(Box::new([words[2].to_owned().into(), Bytes::new()])),
             };
             let is_permitted =
                 words.get(3).map_or(Some(true), |mark| (*mark == "!").then_some(false));
-            Write { index: index as u64 + 1, user: words[0].to_owned().into(), kind, is_permitted }
+            let user = words[0].to_owned().into();
+            Write {
+                index: index as u64 + 1,
+                user,
+                kind,
+                is_permitted,
+                is_distinct: words[1] == "put",
+            }
         };
         let effect = |(revision, effect): (i64, &&str)| match effect.split_once(' ').unwrap() {
             ("put", key) => (revision, Effect::Put { key: hash(key.as_bytes()), value: 0 }),
@@ -297,36 +318,51 @@ mod tests {
             Author::Candidates(users) => String::from_utf8(users.join(&b'|')).unwrap() + "?",
             Author::Unknown => "-".to_owned(),
         };
-        Authors::of(&writes, &effects, is_compacted).revisions.into_iter().map(name).collect()
+        Authors::of(&writes, &effects, earlier).revisions.into_iter().map(name).collect()
     }
 
     #[test]
     fn denied_and_repeated_deletes_are_not_blamed() {
         let requests = ["a put k", "m del k !", "b del k", "c del k"];
-        assert_eq!(users(&requests, &["put k", "del k"], false), ["a", "b"]);
+        assert_eq!(users(&requests, &["put k", "del k"], Earlier::Nothing), ["a", "b"]);
     }
 
     #[test]
     fn unknown_permission_leaves_both_users() {
         let requests = ["a put k", "m del k ?", "b del k ?", "c put k"];
-        assert_eq!(users(&requests, &["put k", "del k", "put k"], false), ["a", "b|m?", "c"]);
+        assert_eq!(
+            users(&requests, &["put k", "del k", "put k"], Earlier::Nothing),
+            ["a", "b|m?", "c"]
+        );
     }
 
     #[test]
     fn identical_puts_keep_their_order() {
         let requests = ["a put k", "b put k", "c put k"];
-        assert_eq!(users(&requests, &["put k", "put k", "put k"], false), ["a", "b", "c"]);
+        assert_eq!(
+            users(&requests, &["put k", "put k", "put k"], Earlier::Nothing),
+            ["a", "b", "c"]
+        );
     }
 
     #[test]
     fn delete_at_the_start_of_the_wal_may_be_a_repetition() {
         let requests = ["b del k", "c put j"];
-        assert_eq!(users(&requests, &["put k", "del k", "put j"], false), ["b?", "c"]);
+        assert_eq!(users(&requests, &["put k", "del k", "put j"], Earlier::Nothing), ["b?", "c"]);
+    }
+
+    #[test]
+    fn conditional_create_at_the_start_of_the_wal_may_have_failed() {
+        let requests = ["b create k", "c put j", "d create i"];
+        assert_eq!(
+            users(&requests, &["put x", "put k", "put j", "put i"], Earlier::Nothing),
+            ["b?", "c", "d"]
+        );
     }
 
     #[test]
     fn delete_of_a_compacted_revision_is_not_taken_for_a_later_one() {
         let requests = ["a del k", "b put k", "c del k"];
-        assert_eq!(users(&requests, &["del k"], true), ["a|c?"]);
+        assert_eq!(users(&requests, &["del k"], Earlier::Compacted), ["a|c?"]);
     }
 }
