@@ -133,7 +133,8 @@ fn secret_settings(dir: &Path) -> Vec<String> {
     fs::write(&password_file, MARKER).unwrap();
     let is_secret = Regex::new(SECRET_KEY).unwrap();
     let table = zookeeper_server::command::key_table();
-    let keys = table.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
+    let rows = table.iter().flat_map(|(_, rows)| rows);
+    let keys = rows.filter_map(|[key, _]| key.trim_matches('`').split('=').next());
 
     let setting = |key: &str| match key {
         _ if key.ends_with("Path") => format!("{key}={}", password_file.display()),

@@ -11,43 +11,43 @@ const METRICS: &[(&str, &str, &str, &str)] = &[
         "quorate_problem",
         "gauge",
         "by `kind` of [problem](../problems.md) in the cluster: 0 none, 1 notice, 2 warning, 3 critical",
-        "not in etcd",
+        "",
     ),
     (
         "quorate_member_promotion_overdue",
         "gauge",
         "1 if a member added as a voter has not been promoted after 10 election timeouts",
-        "not in etcd",
+        "",
     ),
     (
         "quorate_client_certificate_expiry_timestamp_seconds",
         "gauge",
         "expiry time of the certificate chain presented to clients",
-        "not in etcd; with TLS",
+        "startup, with TLS",
     ),
     (
         "quorate_peer_certificate_expiry_timestamp_seconds",
         "gauge",
         "expiry time of the certificate chain presented to peers",
-        "not in etcd; with TLS",
+        "startup, with TLS",
     ),
     (
         "quorate_audit_records_written_total",
         "counter",
         "audit records written",
-        "not in etcd; with an audit log",
+        "startup, with an audit log",
     ),
     (
         "quorate_audit_records_dropped_total",
         "counter",
         "audit records lost to a full queue",
-        "not in etcd; with an audit log",
+        "startup, with an audit log",
     ),
     (
         "quorate_audit_records_failed_total",
         "counter",
         "audit records in failed writes",
-        "not in etcd; with an audit log",
+        "startup, with an audit log",
     ),
     ("etcd_server_leader_changes_seen_total", "counter", "leader changes", ""),
     ("etcd_server_proposals_committed_total", "gauge", "this member's commit index", ""),
@@ -303,7 +303,7 @@ const METRICS: &[(&str, &str, &str, &str)] = &[
 
 pub(super) fn page() -> String {
     let shared = runtime::integrity::METRICS
-        .map(|(name, kind, description, _)| (name, kind, description, "not in etcd"));
+        .map(|(name, kind, description, _)| (name, kind, description, ""));
     let rows = METRICS.iter().chain(&shared).map(|&(name, kind, description, since)| {
         [code(name), kind.to_owned(), description.to_owned(), since.to_owned()]
     });
@@ -311,7 +311,8 @@ pub(super) fn page() -> String {
         "# etcd metrics\n\nEach member exports these metrics at `/metrics`, under etcd's names. \
          etcd's alert rules and dashboard work unchanged. Metrics for the Go runtime, bbolt, the \
          v2 store and some internal steps are not exported. If the last column is empty, the \
-         metric is present from startup.\n\n[Alert runbook](../etcd/monitoring.md#alerts)\n\n{}",
+         metric is present from startup. Names that start with `quorate_` are not in \
+         etcd.\n\n[Alert runbook](../monitoring.md#alerts)\n\n{}",
         table(["metric", "type", "meaning", "present after"], rows)
     )
 }

@@ -122,14 +122,13 @@ const PATHS: [[&str; 3]; 11] = [
 ];
 
 pub(super) fn page() -> String {
-    let methods =
-        METHODS.map(|(name, notes)| [code(name), "supported".to_owned(), notes.to_owned()]);
+    let methods = METHODS.map(|(name, notes)| [code(name), notes.to_owned()]);
     let paths = PATHS.map(|row| row.map(str::to_owned));
     format!(
-        "# etcd RPCs and HTTP paths\n\n- **supported**: same responses, error codes and error \
-         messages as etcd 3.6.18.\n\n{}\ngRPC reflection is not served, as in etcd.\n\n## HTTP\n\n\
-         {}",
-        table(["method", "support", "notes"], methods),
+        "# etcd RPCs and HTTP paths\n\nAll methods are supported, with the responses, error codes \
+         and error messages of etcd 3.6.18.\n\n{}\ngRPC reflection is not served, as in \
+         etcd.\n\n## HTTP\n\n{}",
+        table(["method", "notes"], methods),
         table(["path", "support", "notes"], paths)
     )
 }

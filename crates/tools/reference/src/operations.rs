@@ -62,13 +62,11 @@ const OPERATIONS: [(&str, i32, &str); 30] = [
 ];
 
 pub(super) fn page() -> String {
-    let rows = OPERATIONS.map(|(name, number, notes)| {
-        let notes = if notes.is_empty() { "as in Java" } else { notes };
-        [code(name), number.to_string(), notes.to_owned()]
-    });
+    let rows =
+        OPERATIONS.map(|(name, number, notes)| [code(name), number.to_string(), notes.to_owned()]);
     format!(
-        "# ZooKeeper operations\n\nReplies and errors match ZooKeeper 3.10.0. See the [size \
-         limits](../../COMPATIBILITY.md#requests-and-replies).\n\n{}",
-        table(["operation", "opcode", "support"], rows)
+        "# ZooKeeper operations\n\nAll operations are supported, with the replies and errors of \
+         ZooKeeper 3.10.0. See the [size limits](../../COMPATIBILITY.md#requests-and-replies).\n\n{}",
+        table(["operation", "opcode", "notes"], rows)
     )
 }

@@ -22,18 +22,17 @@ const METRICS: [(&str, &str, &str); 87] = [
         "quorate_problem",
         "gauge",
         "only in `/metrics`: by `kind` of [problem](../problems.md) in the ensemble: 0 none, 1 notice, \
-         2 warning, 3 critical. Not in Java",
+         2 warning, 3 critical",
     ),
     (
         "quorate_client_certificate_expiry_timestamp_seconds",
         "gauge",
-        "with TLS: expiry time of the certificate chain presented to clients. Not in Java",
+        "with TLS: expiry time of the certificate chain presented to clients",
     ),
     (
         "quorate_peer_certificate_expiry_timestamp_seconds",
         "gauge",
-        "with TLS: expiry time of the certificate chain presented to peers and admin clients. Not \
-         in Java",
+        "with TLS: expiry time of the certificate chain presented to peers and admin clients",
     ),
     ("open_file_descriptor_count", "gauge", "open file descriptors"),
     ("max_file_descriptor_count", "gauge", "file descriptor limit"),
@@ -124,11 +123,11 @@ const METRICS: [(&str, &str, &str); 87] = [
     (
         "quorate_quota_exceeded_warning_per_namespace",
         "counter",
-        "with quotas: violations that this leader allowed. Not in Java",
+        "with quotas: violations that this leader allowed",
     ),
-    ("quorate_audit_records_written", "counter", "audit records written. Not in Java"),
-    ("quorate_audit_records_dropped", "counter", "audit records lost to a full queue. Not in Java"),
-    ("quorate_audit_records_failed", "counter", "audit records in failed writes. Not in Java"),
+    ("quorate_audit_records_written", "counter", "audit records written"),
+    ("quorate_audit_records_dropped", "counter", "audit records lost to a full queue"),
+    ("quorate_audit_records_failed", "counter", "audit records in failed writes"),
     ("looking_count", "counter", "transitions to the LOOKING state"),
     ("snap_count", "counter", "full snapshots sent to followers and observers"),
     ("commit_count", "counter", "transactions committed as the leader"),
@@ -172,10 +171,11 @@ pub(super) fn page() -> String {
     let rows = METRICS
         .map(|(name, kind, description)| [code(name), kind.to_owned(), description.to_owned()]);
     let shared = runtime::integrity::METRICS
-        .map(|(name, kind, help, _)| [code(name), kind.to_owned(), format!("{help}. Not in Java")]);
+        .map(|(name, kind, help, _)| [code(name), kind.to_owned(), help.to_owned()]);
     format!(
         "# ZooKeeper metrics\n\nNames and semantics match ZooKeeper. Java's metrics for internal \
-         queues, threads, processing stages and `jvm_*` are not exported. The same values are \
+         queues, threads, processing stages and `jvm_*` are not exported. Names that start with \
+         `quorate_` are not in Java. The same values are \
          available from:\n\n- `/metrics` on `metricsProvider.httpPort`, for Prometheus. See [how \
          to enable it](../zookeeper/setup.md#configure)\n- the four-letter word `mntr`, which \
          prefixes names with `zk_` and expands a summary to several lines: `zk_avg_fsynctime`, \

@@ -311,7 +311,8 @@ async fn reconfig(
         ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => anyhow!(
             "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT, followed by \
              ;CLIENT_PORT or ;;SECURE_PORT if all current lines have a client address or Java \
-             leads; a server's ports must differ, and enough participants must remain"
+             leads; a server's ports must differ, and two participants must remain, or one with \
+             standaloneEnabled=false"
         ),
         error => failure_at("reconfig")(error),
     })?;

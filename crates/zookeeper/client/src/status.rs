@@ -216,7 +216,7 @@ fn format_table(
                 srvr.connections.clone(),
                 srvr.outstanding.clone(),
                 srvr.latency.clone(),
-                srvr.version.clone(),
+                format!("{}{}", srvr.version, if srvr.is_quorate { "-quorate" } else { "" }),
             ]),
             Err(_) => table.row([(*server).clone(), condition(index).to_owned()]),
         }

@@ -1,35 +1,35 @@
 //! The table of flags for docs/reference/.
 
-use super::flags::{FlagSupport, SECTIONS};
-use std::fmt::Write;
+use super::flags::{Flag, FlagSupport, SECTIONS};
 
-/// Returns one Markdown table per section.
-pub fn flag_table() -> String {
-    let mut text = String::new();
-    for (heading, flags) in SECTIONS {
-        write!(text, "\n## {heading}\n\n| flag | etcd | default | support |\n|---|---|---|---|\n")
-            .expect("writing to a String cannot fail");
-        for flag in flags {
-            let versions = match flag.versions() {
-                Some((first, last)) => {
-                    (first..=last).map(|minor| format!("3.{minor}")).collect::<Vec<_>>().join(", ")
-                }
-                None => "–".to_owned(),
-            };
-            let default =
-                if flag.default.is_empty() { String::new() } else { format!("`{}`", flag.default) };
-            let support = match flag.support {
-                FlagSupport::Supported if flag.versions().is_none() => {
-                    format!("Quorate only: {}", flag.help.trim_end_matches('.'))
-                }
-                FlagSupport::Supported => "supported".to_owned(),
-                FlagSupport::Ignored(reason) => format!("ignored: {reason}"),
-                FlagSupport::Rejected(reason) => format!("**rejected**: {reason}"),
-            };
+/// Returns the heading and the rows of each section. A row has a flag and its support, in Markdown.
+pub fn flag_table() -> Vec<(&'static str, Vec<[String; 2]>)> {
+    let row = |flag: &Flag| [usage(flag), support(flag)];
+    SECTIONS.map(|(heading, flags)| (heading, flags.iter().map(row).collect())).into()
+}
 
-            writeln!(text, "| `--{}` | {versions} | {default} | {support} |", flag.name)
-                .expect("writing to a String cannot fail");
+/// The flag with its default, and with its releases unless it is in all of them.
+fn usage(flag: &Flag) -> String {
+    let equals = if flag.default.is_empty() { "" } else { "=" };
+    let releases = match flag.versions() {
+        None | Some((5, 7)) => String::new(),
+        Some((first, last)) if first == last => format!(" (3.{first})"),
+        Some((first, last)) => format!(" (3.{first}–3.{last})"),
+    };
+    format!("`--{}{equals}{}`{releases}", flag.name, flag.default)
+}
+
+fn support(flag: &Flag) -> String {
+    let help = flag.help.trim_end_matches('.');
+    match flag.support {
+        FlagSupport::Supported if flag.versions().is_none() => format!("Quorate only: {help}"),
+        FlagSupport::Supported => "supported".to_owned(),
+        FlagSupport::Differs => format!("supported, but differs: {help}"),
+        FlagSupport::AlwaysOn => format!("always on: {help}"),
+        FlagSupport::Ignored(reason) => format!("ignored: {reason}"),
+        FlagSupport::Rejected(reason) => format!("**rejected**: {reason}"),
+        FlagSupport::RejectedAtFirstStart(reason) => {
+            format!("**rejected** at the first start: {reason}")
         }
     }
-    text
 }

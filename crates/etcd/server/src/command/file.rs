@@ -231,8 +231,7 @@ fn is_implied_by_ca_file(key: &str, node: &Node, section: &Mapping) -> bool {
 
 /// Whether the key has no effect here, or none in the newest etcd.
 fn tolerates_invalid_value(flag: &Flag) -> bool {
-    matches!(flag.support, FlagSupport::Ignored(_)) && flag.name != "discovery"
-        || flag.name.starts_with("experimental-")
+    matches!(flag.support, FlagSupport::Ignored(_)) || flag.name.starts_with("experimental-")
 }
 
 /// Finds the intended key for a misspelling, a flag or variable name, or a key in the wrong

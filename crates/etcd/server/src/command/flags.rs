@@ -34,11 +34,17 @@ pub(super) struct Flag {
 pub(super) enum FlagSupport {
     /// Behaves as in etcd.
     Supported,
+    /// Supported, with a difference from etcd that the help text describes.
+    Differs,
+    /// Enables a feature that cannot be disabled. An explicit `false` logs a warning.
+    AlwaysOn,
     /// Not supported, but safe to ignore. The member logs the reason once as a warning.
     Ignored(&'static str),
     /// Not supported, and ignoring it could endanger data or access control. Startup fails with the
     /// reason.
     Rejected(&'static str),
+    /// Not supported, and needed only for the first start, which fails. Later starts log the reason.
+    RejectedAtFirstStart(&'static str),
 }
 
 /// The first and the last minor version of etcd 3 that have a flag, or `None` if only Quorate has
@@ -65,6 +71,21 @@ impl Flag {
 
     pub(super) fn default_value(&self) -> ParsedFlagValue {
         ParsedFlagValue::parse(self.kind, self.default).expect("flag defaults are valid")
+    }
+
+    const fn differs(mut self) -> Flag {
+        self.support = FlagSupport::Differs;
+        self
+    }
+
+    const fn always_on(mut self) -> Flag {
+        self.support = FlagSupport::AlwaysOn;
+        self
+    }
+
+    const fn rejected_at_first_start(mut self, reason: &'static str) -> Flag {
+        self.support = FlagSupport::RejectedAtFirstStart(reason);
+        self
     }
 
     const fn ignored(mut self, reason: &'static str) -> Flag {
@@ -147,9 +168,9 @@ pub(super) fn protections() -> impl Iterator<Item = &'static Flag> {
     let relaxes = |name: &str| {
         matches!(name, "cors" | "anonymous-cluster-info") || name.ends_with("san-verification")
     };
-    security::FLAGS
-        .iter()
-        .filter(move |flag| matches!(flag.support, FlagSupport::Supported) && !relaxes(flag.name))
+    security::FLAGS.iter().filter(move |flag| {
+        matches!(flag.support, FlagSupport::Supported | FlagSupport::Differs) && !relaxes(flag.name)
+    })
 }
 
 pub(super) fn find(name: &str) -> Option<&'static Flag> {

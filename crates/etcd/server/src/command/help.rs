@@ -31,9 +31,12 @@ pub(super) fn text() -> String {
             write!(text, "  --{}{}\n    {}\n", flag.name, default(flag), flag.help)
                 .expect("writing to a String cannot fail");
             match flag.support {
-                FlagSupport::Supported => {}
-                FlagSupport::Ignored(reason) => writeln!(text, "    Not supported: {reason}.")
-                    .expect("writing to a String cannot fail"),
+                FlagSupport::Supported | FlagSupport::Differs => {}
+                FlagSupport::AlwaysOn => text += "    Always on.\n",
+                FlagSupport::Ignored(reason) | FlagSupport::RejectedAtFirstStart(reason) => {
+                    writeln!(text, "    Not supported: {reason}.")
+                        .expect("writing to a String cannot fail")
+                }
                 FlagSupport::Rejected(reason) => writeln!(text, "    Rejected: {reason}.")
                     .expect("writing to a String cannot fail"),
             }

@@ -283,11 +283,16 @@ impl FlagValues {
     fn check_support(&mut self) -> Result<(), ConfigError> {
         for (name, (value, source)) in &self.values {
             let flag = flags::find(name).expect("the flag is in the table");
-            if *value == flag.default_value() || *value == ParsedFlagValue::Text(String::new()) {
-                continue;
-            }
+            let is_default =
+                *value == flag.default_value() || *value == ParsedFlagValue::Text(String::new());
             match flag.support {
-                FlagSupport::Supported => {}
+                FlagSupport::AlwaysOn if *value == ParsedFlagValue::Bool(false) => {
+                    let name = source.name_of(flag);
+                    self.warnings
+                        .push(format!("{name}=false has no effect: the feature is always on"));
+                }
+                FlagSupport::Supported | FlagSupport::Differs | FlagSupport::AlwaysOn => {}
+                _ if is_default => {}
                 FlagSupport::Rejected(reason) => {
                     return Err(ConfigError::Unsupported {
                         flag: flag.name,
@@ -295,7 +300,7 @@ impl FlagValues {
                         reason,
                     });
                 }
-                FlagSupport::Ignored(reason) => {
+                FlagSupport::Ignored(reason) | FlagSupport::RejectedAtFirstStart(reason) => {
                     self.warnings.push(format!("{} has no effect: {reason}", source.name_of(flag)))
                 }
             }

@@ -1,38 +1,33 @@
 //! The table of keys for docs/reference/.
 
-use super::keys::{JavaKeyLookup, KeySupport, SECTIONS};
-use std::fmt::Write;
+use super::keys::{JavaKeyLookup, KeySupport, SECTIONS, ZooCfgKey};
 
-/// Renders one Markdown table per section.
-pub fn key_table() -> String {
-    let mut text = String::new();
-    for (heading, keys) in SECTIONS {
-        write!(text, "\n## {heading}\n\n| key | default | support |\n|---|---|---|\n")
-            .expect("writing to a String cannot fail");
-        for key in keys {
-            let default =
-                if key.default.is_empty() { String::new() } else { format!("`{}`", key.default) };
-            let support = match key.support {
-                KeySupport::Supported if key.name.starts_with("quorate.") => {
-                    "Quorate only".to_owned()
-                }
-                KeySupport::Supported => "supported".to_owned(),
-                KeySupport::Partial(description) => format!("partially supported: {description}"),
-                KeySupport::Extension(description) => format!("Quorate only: {description}"),
-                KeySupport::Ignored(reason) => format!("ignored: {reason}"),
-                KeySupport::Rejected(reason) => format!("**rejected**: {reason}"),
-            };
-            let lookup_note = match key.lookup {
-                JavaKeyLookup::Both | JavaKeyLookup::File => String::new(),
-                JavaKeyLookup::Flags => format!("; Java reads it only as `-D{}`", key.name),
-                JavaKeyLookup::EnsembleWideFlags => {
-                    format!("; in an ensemble, applies only as `-D{}`, as in Java", key.name)
-                }
-            };
+/// Returns the heading and the rows of each section. A row has a key and its support, in Markdown.
+pub fn key_table() -> Vec<(&'static str, Vec<[String; 2]>)> {
+    SECTIONS.map(|(heading, keys)| (heading, keys.iter().map(row).collect())).into()
+}
 
-            writeln!(text, "| `{}` | {default} | {support}{lookup_note} |", key.name)
-                .expect("writing to a String cannot fail");
+fn row(key: &ZooCfgKey) -> [String; 2] {
+    let support = match key.support {
+        KeySupport::Supported if key.name.starts_with("quorate.") => "Quorate only".to_owned(),
+        KeySupport::Supported => "supported".to_owned(),
+        KeySupport::Differs(description) => format!("supported, but differs: {description}"),
+        KeySupport::AlwaysOn(description) => format!("always on: {description}"),
+        KeySupport::Restricted(description) => {
+            format!("supported, but other values are **rejected**: {description}")
         }
-    }
-    text
+        KeySupport::Partial(description) => format!("partially supported: {description}"),
+        KeySupport::Extension(description) => format!("Quorate only: {description}"),
+        KeySupport::Ignored(reason) => format!("ignored: {reason}"),
+        KeySupport::Rejected(reason) => format!("**rejected**: {reason}"),
+    };
+    let lookup_note = match key.lookup {
+        JavaKeyLookup::Both | JavaKeyLookup::File => "",
+        JavaKeyLookup::Flags => "; Java reads it only as a `-D` flag",
+        JavaKeyLookup::EnsembleWideFlags => {
+            "; in an ensemble, applies only as a `-D` flag, as in Java"
+        }
+    };
+    let equals = if key.default.is_empty() { "" } else { "=" };
+    [format!("`{}{equals}{}`", key.name, key.default), support + lookup_note]
 }

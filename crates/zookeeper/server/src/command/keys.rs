@@ -32,7 +32,7 @@ pub(super) struct ZooCfgKey {
     /// The name in zoo.cfg. A family ends with `.*`.
     pub(super) name: &'static str,
     pub(super) kind: ValueKind,
-    /// The default, or empty if there is none. Same as Java's, except for `admin.serverAddress`.
+    /// The default, or empty if there is none. Same as Java's, unless `support` says otherwise.
     pub(super) default: &'static str,
     pub(super) support: KeySupport,
     pub(super) lookup: JavaKeyLookup,
@@ -59,6 +59,13 @@ pub(super) enum JavaKeyLookup {
 pub(super) enum KeySupport {
     /// Behaves as in Java.
     Supported,
+    /// Supported, with the difference from Java that the text describes.
+    Differs(&'static str),
+    /// Enables a feature that cannot be disabled, and that the text describes. An explicit `false`
+    /// logs a warning.
+    AlwaysOn(&'static str),
+    /// Only the values that the text describes are supported. Others are rejected.
+    Restricted(&'static str),
     /// The text describes the supported part, and why omitting the rest is safe.
     Partial(&'static str),
     /// A Quorate extension, which Java ignores. The text gives its purpose.
@@ -70,6 +77,21 @@ pub(super) enum KeySupport {
 }
 
 impl ZooCfgKey {
+    const fn differs(mut self, description: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Differs(description);
+        self
+    }
+
+    const fn always_on(mut self, description: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::AlwaysOn(description);
+        self
+    }
+
+    const fn restricted(mut self, description: &'static str) -> ZooCfgKey {
+        self.support = KeySupport::Restricted(description);
+        self
+    }
+
     const fn partial(mut self, description: &'static str) -> ZooCfgKey {
         self.support = KeySupport::Partial(description);
         self
@@ -220,6 +242,9 @@ mod tests {
     fn reasons_are_descriptive_without_trailing_period() {
         for key in all() {
             if let KeySupport::Partial(reason)
+            | KeySupport::Differs(reason)
+            | KeySupport::AlwaysOn(reason)
+            | KeySupport::Restricted(reason)
             | KeySupport::Extension(reason)
             | KeySupport::Ignored(reason)
             | KeySupport::Rejected(reason) = key.support

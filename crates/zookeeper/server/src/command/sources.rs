@@ -169,24 +169,29 @@ impl ConfiguredValues {
                 entry.value.strip_prefix("org.apache.zookeeper.server."),
                 Some("NettyServerCnxnFactory" | "NIOServerCnxnFactory")
             );
-        if entry.value.is_empty()
-            || key.kind.is_same(&entry.value, key.default)
-            || is_built_in
-            || is_standard_factory
-        {
+        if entry.value.is_empty() || is_built_in || is_standard_factory {
             return;
         }
 
         let redacted = entry.redacted();
         match key.support {
-            KeySupport::Supported | KeySupport::Extension(_) => {}
+            KeySupport::AlwaysOn(description) if parse_bool(&entry.value) == Some(false) => {
+                self.warnings.push(format!("{redacted} has no effect: {description}"))
+            }
+            KeySupport::Supported
+            | KeySupport::Differs(_)
+            | KeySupport::AlwaysOn(_)
+            | KeySupport::Extension(_) => {}
+            _ if key.kind.is_same(&entry.value, key.default) => {}
             KeySupport::Partial(description) => {
                 self.warnings.push(format!("{redacted} is only partially supported: {description}"))
             }
             KeySupport::Ignored(reason) => {
                 self.warnings.push(format!("{redacted} has no effect: {reason}"))
             }
-            KeySupport::Rejected(reason) => self.rejected.push((key.name, entry.clone(), reason)),
+            KeySupport::Rejected(reason) | KeySupport::Restricted(reason) => {
+                self.rejected.push((key.name, entry.clone(), reason))
+            }
         }
     }
 

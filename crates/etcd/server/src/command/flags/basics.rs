@@ -11,8 +11,10 @@ pub(super) const FLAGS: &[Flag] = &[
         "snapshot-count",
         FlagKind::Number(u64::MAX),
         "100000",
-        "Maximum number of applied entries between Raft log compactions.",
-    ),
+        "Maximum number of applied entries between Raft log compactions. The default is that of \
+         etcd 3.5.",
+    )
+    .differs(),
     flag(
         "heartbeat-interval",
         FlagKind::Number(u32::MAX as u64),

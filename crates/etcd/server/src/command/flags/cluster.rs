@@ -90,5 +90,6 @@ pub(super) const FLAGS: &[Flag] = &[
         "false",
         "Remove all other members after quorum loss. Ignored if a quorum is running or if the \
          previous start also used this flag.",
-    ),
+    )
+    .differs(),
 ];

@@ -106,7 +106,7 @@ pub(super) const FLAGS: &[Flag] = &[
     .quorate_only(),
     flag("discovery", FlagKind::Text, "", "URL of the v2 discovery service.")
         .removed_in_37()
-        .ignored(
+        .rejected_at_first_start(
             "v2 discovery is not implemented, so only a member that has data starts with this flag",
         ),
     flag(

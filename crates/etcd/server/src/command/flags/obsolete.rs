@@ -34,7 +34,8 @@ pub(super) const FLAGS: &[Flag] = &[
         "write-only",
         "With write-only-skip-check, write-only-drop-data or gone, import a Go member's data even \
          if it has v2 keys, and DISCARD them.",
-    ),
+    )
+    .differs(),
     flag(
         "proxy",
         FlagKind::OneOf(&["off", "readonly", "on"]),

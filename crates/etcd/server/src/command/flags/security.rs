@@ -177,8 +177,10 @@ pub(super) const FLAGS: &[Flag] = &[
         "cors",
         FlagKind::List,
         "",
-        "Comma-separated origins of the web pages that may use the JSON gateway, or * for all.",
-    ),
+        "Comma-separated origins of the web pages that may use the JSON gateway, or * for all, \
+         which is etcd's default.",
+    )
+    .differs(),
     flag(
         "host-whitelist",
         FlagKind::List,

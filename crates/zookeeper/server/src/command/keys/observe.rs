@@ -19,10 +19,11 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
              status",
     ),
     key("4lw.commands.whitelist", ValueKind::Text, "srvr"),
-    key("admin.enableServer", ValueKind::Bool, "true"),
-    // Java defaults to 0.0.0.0. Quorate defaults to loopback, because most commands are
-    // unauthenticated.
-    key("admin.serverAddress", ValueKind::Text, "127.0.0.1"),
+    key("admin.enableServer", ValueKind::Bool, "true")
+        .differs("the default in Java 3.10 is `false`"),
+    // The default is loopback, because most commands are unauthenticated.
+    key("admin.serverAddress", ValueKind::Text, "127.0.0.1")
+        .differs("Java listens on all addresses by default"),
     key("admin.serverPort", PORT, "8080"),
     key("admin.commandURL", ValueKind::Text, "/commands"),
     key("admin.idleTimeout", LONG, "30000")

@@ -6,6 +6,7 @@ use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
 const PROVIDER: &str = "the value must be the full class name of ZooKeeper's digest, ensemble, IP, SASL or X.509 \
      provider, such as org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+const RELOAD: &str = "key stores and trust stores are always reloaded when they change";
 const METRICS_TLS: &str =
     "the Prometheus endpoint has no TLS, and would serve everyone in plaintext";
 /// Enables the `sasl` scheme in ACLs.
@@ -38,7 +39,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
         "admin requests through a proxy would be authenticated by the proxy's address instead \
              of the caller's",
     ),
-    key("authProvider.*", ValueKind::Text, "").rejected(PROVIDER),
+    key("authProvider.*", ValueKind::Text, "").restricted(PROVIDER),
     key("enforce.auth.enabled", ValueKind::Bool, "false"),
     key("enforce.auth.schemes", ValueKind::Text, ""),
     key("ensembleAuthName", ValueKind::Text, ""),
@@ -83,9 +84,12 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     ),
     file_key("sslQuorum", ValueKind::Bool, "false"),
     file_key("portUnification", ValueKind::Bool, "false"),
-    file_key("sslQuorumReloadCertFiles", ValueKind::Bool, "false"),
-    key("client.certReload", ValueKind::Bool, "false"),
-    key("fips-mode", ValueKind::Bool, "true"),
+    file_key("sslQuorumReloadCertFiles", ValueKind::Bool, "false").always_on(RELOAD),
+    key("client.certReload", ValueKind::Bool, "false").always_on(RELOAD),
+    key("fips-mode", ValueKind::Bool, "true").differs(
+        "only an explicit `true` forbids DIGEST-MD5, and the host names of peers are verified with \
+         either value",
+    ),
     file_key("metricsProvider.httpsPort", ValueKind::Text, "-1").rejected(METRICS_TLS),
     file_key("metricsProvider.ssl.*", ValueKind::Text, "").rejected(METRICS_TLS),
 ];

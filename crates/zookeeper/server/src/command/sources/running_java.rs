@@ -44,7 +44,7 @@ impl ConfiguredValues {
         match key_for_flag(&flag.name) {
             Some((key, _))
                 if key.lookup == JavaKeyLookup::File
-                    || matches!(key.support, KeySupport::Ignored(_)) =>
+                    || matches!(key.support, KeySupport::Ignored(_) | KeySupport::AlwaysOn(_)) =>
             {
                 false
             }
