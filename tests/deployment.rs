@@ -11,6 +11,7 @@ pub mod manual;
 pub mod originals;
 pub mod peer_certificates;
 pub mod pods;
+pub mod settings;
 pub mod slow_connections;
 pub mod systemd;
 pub mod three_hosts;

@@ -12,6 +12,7 @@ pub mod etcdctl;
 pub mod grammar;
 pub mod host_failover;
 pub mod lab;
+pub mod lifecycle;
 pub mod originals;
 pub mod s3;
 pub mod salvage;

@@ -100,6 +100,7 @@ fn etcd_behaves_as_the_manual_says() {
     product.check(RUNNING);
     member.kill();
     product.check(STOPPED);
+    assert!(dir.path().join("salvaged/salvage-report.json").is_file());
 }
 
 #[test]
@@ -147,6 +148,7 @@ fn zookeeper_behaves_as_the_manual_says() {
     product.check(RUNNING);
     server.kill();
     product.check(STOPPED);
+    assert!(dir.path().join("salvaged/salvage-report.json").is_file());
 }
 
 struct Product<'a> {

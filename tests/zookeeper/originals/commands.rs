@@ -111,6 +111,8 @@ fn config_shows_and_reconfig_changes_membership() {
     assert!(code == Some(0) && !after.contains("server.3="), "{after}{stderr}");
     let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "2", "--version", version, admin]);
     assert!(code == Some(1) && stderr.contains("version mismatch"), "{stderr}");
+    let (code, _, stderr) = zk(&hosts, &["reconfig", "--remove", "2", admin]);
+    assert!(code == Some(1) && stderr.contains("standaloneEnabled=false"), "{stderr}");
 
     // Replace the whole membership from a file in the format that `config` prints.
     let dir = tempfile::tempdir().expect("create temp dir");
