@@ -92,6 +92,25 @@ fn signal_is_passed_on_and_the_lock_is_held_until_the_command_exits() {
 }
 
 #[test]
+fn signal_for_all_processes_is_not_repeated() {
+    let (_cluster, shell) = start(&[Kind::Quorate]);
+    // The guard passes on the later SIGINT in order, so a repeated SIGTERM would precede it.
+    let script = "exec 2> /dev/null; trap 'echo term' TERM; trap 'exit 0' INT
+        cut -d' ' -f5 /proc/$$/stat; while :; do sleep 0.01; done";
+    fs::write(shell.dir.path().join("job"), script).expect("write the script");
+    let holder = shell.spawn("setsid etcdctl lock l -- bash job");
+    holder.wait_for("\n");
+    let group = holder.printed().trim().to_owned();
+
+    shell.run(&format!("kill -TERM -{group}"));
+    holder.wait_for("term");
+    shell.run(&format!("kill -INT {group}"));
+    let stdout = holder.stdout.clone();
+    assert_eq!(holder.exit_code(), Some(0));
+    assert_eq!(fs::read_to_string(stdout).expect("read the output").matches("term").count(), 1);
+}
+
+#[test]
 fn command_survives_a_leader_change_and_may_leave_a_service_running() {
     let (mut cluster, shell) = start(&[Kind::Quorate; 3]);
     let script = "exec 9> busy; flock 9; mkfifo done quit; cat quit & echo; cat done";

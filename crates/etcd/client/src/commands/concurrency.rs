@@ -7,6 +7,7 @@
 mod descendants;
 mod guard;
 mod tenure;
+mod witness;
 
 pub use guard::{LOCK_GUARD_SUBCOMMAND, run_lock_guard};
 

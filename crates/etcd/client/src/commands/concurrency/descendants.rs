@@ -3,7 +3,7 @@
 //! They are not a process group of their own, which would lose the terminal and Ctrl-C. On Linux,
 //! this process adopts their orphans instead, so that it also finds those that detach.
 
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpgid, getpid, kill_process, wait};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -40,14 +40,21 @@ impl Descendants {
         !self.children().is_empty()
     }
 
-    /// Parents come first, so that a script does not continue with its next command.
     pub(super) fn signal(&self, signal: Signal) {
+        self.signal_outside(signal, None);
+    }
+
+    /// Omits the processes of `group`. Parents come first, so that a script does not continue with
+    /// its next command.
+    pub(super) fn signal_outside(&self, signal: Signal, group: Option<Pid>) {
         let mut processes = self.children();
         let mut next = 0;
         while let Some(&pid) = processes.get(next) {
             processes.extend(children_of(pid));
             next += 1;
         }
+
+        processes.retain(|&pid| group.is_none() || getpgid(Some(pid)).ok() != group);
         for pid in processes {
             // The process may have exited meanwhile.
             let _ = kill_process(pid, signal);

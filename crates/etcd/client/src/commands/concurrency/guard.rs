@@ -11,6 +11,7 @@
 
 use super::descendants::Descendants;
 use super::tenure::{Loss, TERMINATION_TIMEOUT, Tenure};
+use super::witness::{self, Witness};
 use crate::commands::{block_on, child};
 use crate::dialect::Dialect;
 use crate::error::{Error, Result};
@@ -43,9 +44,8 @@ const CLOCK_INTERVAL: Duration = Duration::from_millis(250);
 enum Message {
     /// To the guard: the times of SIGTERM and SIGKILL, by [`clock`].
     Deadlines(Duration, Duration),
-    /// To the guard: signals to pass on.
-    Terminate,
-    Interrupt,
+    /// To the guard: a signal to pass on, and whether the process group has received it.
+    Signal(Signal, bool),
     /// From the guard: the command's wait status.
     Exited(i32),
     /// From the guard: the error number of a command that did not start.
@@ -68,9 +68,14 @@ pub(super) async fn run(
 ) -> Result<Result, Loss> {
     let mut descendants = Descendants::track();
     let started = signal(SignalKind::terminate()).and_then(|terminate| {
-        Ok((terminate, signal(SignalKind::interrupt())?, spawn(command, variables)?))
+        Ok((
+            terminate,
+            signal(SignalKind::interrupt())?,
+            Witness::start()?,
+            spawn(command, variables)?,
+        ))
     });
-    let (mut terminate, mut interrupt, (mut guard, mut socket)) = match started {
+    let (mut terminate, mut interrupt, mut witness, (mut guard, mut socket)) = match started {
         Ok(started) => started,
         Err(error) => return Ok(Err(Error::failed(format!("cannot start the command: {error}")))),
     };
@@ -94,10 +99,11 @@ pub(super) async fn run(
                 };
                 Message::Deadlines(Duration::ZERO, on_clock(kill_at))
             }
-            _ = terminate.recv() => Message::Terminate,
+            _ = terminate.recv() => {
+                Message::Signal(Signal::TERM, witness.has_received(Signal::TERM).await)
+            }
             _ = interrupt.recv() => {
-                // Ctrl-C reaches the command directly.
-                if is_in_foreground() { continue } else { Message::Interrupt }
+                Message::Signal(Signal::INT, witness.has_received(Signal::INT).await)
             }
         };
         socket.send(message).await;
@@ -124,34 +130,35 @@ fn spawn(
     variables: &[(&str, OsString)],
 ) -> io::Result<(tokio::process::Child, Socket)> {
     let (own, other) = std::os::unix::net::UnixStream::pair()?;
-    // This link names the same version after an upgrade, and `killall etcdctl` does not match it.
-    let program = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
-    let guard =
-        tokio::process::Command::new(program.unwrap_or_else(cli::processes::current_executable))
-            .arg0("quorate")
-            .arg(LOCK_GUARD_SUBCOMMAND)
-            .args(command)
-            .envs(variables.iter().cloned())
-            .stdin(Stdio::from(OwnedFd::from(other)))
-            .spawn()?;
+    let guard = own_program()
+        .args(command)
+        .envs(variables.iter().cloned())
+        .stdin(Stdio::from(OwnedFd::from(other)))
+        .spawn()?;
     Ok((guard, Socket::new(own)?))
 }
 
-/// Whether this process is in the foreground process group of a terminal (proc(5)).
-fn is_in_foreground() -> bool {
-    let Ok(stat) = std::fs::read_to_string("/proc/self/stat") else {
-        return std::fs::File::open("/dev/tty").is_ok();
-    };
-    let fields = Vec::from_iter(stat.rsplit(')').next().unwrap_or_default().split_whitespace());
-    matches!(fields[..], [_, _, group, _, _, foreground, ..] if group == foreground)
+/// Runs [`run_lock_guard`].
+pub(super) fn own_program() -> tokio::process::Command {
+    // This link names the same version after an upgrade, and `killall etcdctl` does not match it.
+    let program = Some(PathBuf::from("/proc/self/exe")).filter(|path| path.exists());
+    let mut command =
+        tokio::process::Command::new(program.unwrap_or_else(cli::processes::current_executable));
+    command.arg0("quorate").arg(LOCK_GUARD_SUBCOMMAND);
+    command
 }
 
-/// The guard process of `etcdctl lock NAME COMMAND`.
+/// The guard process of `etcdctl lock NAME COMMAND`, or without a command its witness.
 pub fn run_lock_guard(command: &[OsString]) -> ExitCode {
+    if command.is_empty() {
+        witness::wait_for_end_of_input();
+        return ExitCode::SUCCESS;
+    }
+
     let result = block_on(async {
         let input = io::stdin().as_fd().try_clone_to_owned();
         let stream = input.map(std::os::unix::net::UnixStream::from).ok();
-        let stream = stream.filter(|stream| stream.peer_addr().is_ok() && !command.is_empty());
+        let stream = stream.filter(|stream| stream.peer_addr().is_ok());
         let Some(mut socket) = stream.and_then(|stream| Socket::new(stream).ok()) else {
             return Err(Error::usage("this command is internal to `etcdctl lock`"));
         };
@@ -175,6 +182,7 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
         Ok(child) => descendants.command = Pid::from_raw(child.id().cast_signed()),
         Err(error) => return error.raw_os_error().map(Message::NotStarted).ok_or(error),
     }
+    let group = rustix::process::getpgrp();
     // If this fails, the guard only shares the signals of the terminal.
     let _ = rustix::process::setpgid(None, None);
 
@@ -216,10 +224,8 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
             (Some(Message::Deadlines(stop, kill)), _) => {
                 (stop_at, kill_at) = (stop, kill.min(kill_at));
             }
-            (Some(message @ (Message::Terminate | Message::Interrupt)), _) => {
-                let is_terminate = matches!(message, Message::Terminate);
-                let signal = if is_terminate { Signal::TERM } else { Signal::INT };
-                descendants.signal(signal);
+            (Some(Message::Signal(signal, is_shared)), _) => {
+                descendants.signal_outside(signal, is_shared.then_some(group));
                 if matches!(phase, Phase::Running | Phase::Signaled(Signal::INT)) {
                     phase = Phase::Signaled(signal);
                 }
@@ -265,8 +271,9 @@ impl Socket {
             Message::Deadlines(stop, kill) => {
                 format!("deadlines {} {}\n", stop.as_millis(), kill.as_millis())
             }
-            Message::Terminate => "terminate\n".to_owned(),
-            Message::Interrupt => "interrupt\n".to_owned(),
+            Message::Signal(signal, is_shared) => {
+                format!("signal {} {is_shared}\n", signal.as_raw())
+            }
             Message::Exited(status) => format!("exited {status}\n"),
             Message::NotStarted(number) => format!("not-started {number}\n"),
             Message::Stopped => "stopped\n".to_owned(),
@@ -281,8 +288,10 @@ impl Socket {
         let time = |millis: &str| millis.parse().ok().map(Duration::from_millis);
         Some(match Vec::from_iter(line.split(' '))[..] {
             ["deadlines", stop, kill] => Message::Deadlines(time(stop)?, time(kill)?),
-            ["terminate"] => Message::Terminate,
-            ["interrupt"] => Message::Interrupt,
+            ["signal", number, is_shared] => {
+                let signal = Signal::from_named_raw(number.parse().ok()?)?;
+                Message::Signal(signal, is_shared.parse().ok()?)
+            }
             ["exited", status] => Message::Exited(status.parse().ok()?),
             ["not-started", number] => Message::NotStarted(number.parse().ok()?),
             ["stopped"] => Message::Stopped,
