@@ -13,6 +13,7 @@ use std::process::Command;
 
 for_both_products! {
     plan_names_every_selected_key,
+    plan_finds_archived_keys_among_newer_ones,
     printed_command_quotes_names_and_omits_passwords,
 }
 
@@ -62,6 +63,26 @@ fn plan_names_every_selected_key(product: Product) {
             let message = failure(&cluster, &format!("{selection} {point} --yes"));
             assert!(message.contains(error), "{selection}: {message}");
         }
+    });
+}
+
+fn plan_finds_archived_keys_among_newer_ones(product: Product) {
+    single(product).run(|cluster| {
+        let mut client = cluster.client(0, TIMEOUT);
+        for key in ["/a", "/a/1", "/a/2", "/a/3", "/a/4"] {
+            assert!(client.put(key, b"old".to_vec()));
+        }
+        let point = archived_point(&cluster);
+
+        for key in (10..40).map(|number| format!("/a/{number}")) {
+            assert!(client.put(&key, b"old".to_vec()));
+        }
+        assert!(client.write("/a/2", None).is_ok());
+
+        assert_eq!(
+            recover(&cluster, 0, &format!("/a {point}"))["plan"],
+            json!({"create": group(&["/a/2"]), "identical": group(&["/a", "/a/1", "/a/3", "/a/4"])})
+        );
     });
 }
 

@@ -12,7 +12,6 @@ use etcd_wire::pb::etcdserverpb::{
     Compare, PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, request_op,
     response_op,
 };
-use etcd_wire::pb::mvccpb::KeyValue;
 use futures_util::future::join_all;
 use std::cell::OnceCell;
 use std::time::Duration;
@@ -99,36 +98,21 @@ impl BatchClient {
         Ok(self.runtime.block_on(read)?)
     }
 
-    /// Reads the keys concurrently.
-    pub fn get_all(&self, keys: &[Bytes]) -> Result<Vec<Option<KeyValue>>> {
-        let (responses, result) = self.send_all(keys, get);
-        result.map(|()| responses.into_iter().map(Option::flatten).collect())
-    }
-
     /// Writes each key in its own transaction, concurrently. After an error, the unconfirmed puts
     /// have no outcome.
+    ///
+    /// The requests fail over together, so that a lost connection costs one authentication.
     pub fn put_all(&self, puts: &[GuardedPut]) -> (Vec<Option<PutOutcome>>, Result<()>) {
-        self.send_all(puts, put)
-    }
-
-    /// The requests fail over together, so that a lost connection costs one authentication. They
-    /// must be safe to repeat.
-    fn send_all<R, T>(
-        &self,
-        requests: &[R],
-        send: impl AsyncFn(&Session, &R) -> RpcResult<T>,
-    ) -> (Vec<Option<T>>, Result<()>) {
-        let responses: Vec<OnceCell<T>> = requests.iter().map(|_| OnceCell::new()).collect();
+        let outcomes: Vec<OnceCell<PutOutcome>> = puts.iter().map(|_| OnceCell::new()).collect();
         let result = self.runtime.block_on(self.client.read(async |session| {
             let pending: Vec<usize> =
-                (0..requests.len()).filter(|&index| responses[index].get().is_none()).collect();
-            let results =
-                join_all(pending.iter().map(|&index| send(&session, &requests[index]))).await;
+                (0..puts.len()).filter(|&index| outcomes[index].get().is_none()).collect();
+            let results = join_all(pending.iter().map(|&index| put(&session, &puts[index]))).await;
 
             let mut failure = None;
             for (index, result) in pending.into_iter().zip(results) {
                 match result {
-                    Ok(response) => _ = responses[index].set(response.into_inner()),
+                    Ok(response) => _ = outcomes[index].set(response.into_inner()),
                     Err(status) => failure = Some(status),
                 }
             }
@@ -137,14 +121,8 @@ impl BatchClient {
                 None => Ok(Response::new(())),
             }
         }));
-        (responses.into_iter().map(OnceCell::into_inner).collect(), result.map_err(Into::into))
+        (outcomes.into_iter().map(OnceCell::into_inner).collect(), result.map_err(Into::into))
     }
-}
-
-async fn get(session: &Session, key: &Bytes) -> RpcResult<Option<KeyValue>> {
-    let response =
-        session.kv().range(RangeRequest { key: key.clone(), ..Default::default() }).await?;
-    Ok(response.map(|mut range| range.kvs.pop()))
 }
 
 async fn put(session: &Session, guarded: &GuardedPut) -> RpcResult<PutOutcome> {

@@ -9,7 +9,7 @@ use archive::Product;
 use bytes::Bytes;
 use etcd_client::{BatchClient, GuardedPut, PutOutcome, prefix_range};
 use etcd_migrate::stored::{StoredError, StoredKeys};
-use etcd_wire::pb::mvccpb;
+use etcd_wire::pb::{etcdserverpb, mvccpb};
 use keyspace::{KeyValue, RangeRequest};
 
 pub(super) struct KeyRecovery<'a> {
@@ -71,17 +71,31 @@ impl<'a> KeyRecovery<'a> {
         Ok(())
     }
 
-    /// Reads the cluster's counterparts of consecutive archived keys.
+    /// Reads the cluster's counterparts of consecutive archived keys. One page covers them all,
+    /// unless the cluster has newer keys among them.
     fn read_current(&self, batch: &[KeyValue]) -> Result<Vec<Option<mvccpb::KeyValue>>> {
-        let keys: Vec<Bytes> = batch.iter().map(|kv| kv.key.clone()).collect();
-        let mut range_end = keys[keys.len() - 1].to_vec();
-        range_end.push(0);
+        let range_end = Bytes::from([&batch[batch.len() - 1].key[..], b"\0"].concat());
 
-        // After the deletion of a whole prefix, one request covers the batch.
-        if self.client.count(keys[0].clone(), range_end.into()).map_err(RecoverError::Read)? == 0 {
-            return Ok(vec![None; keys.len()]);
+        let mut current = Vec::with_capacity(batch.len());
+        while let remaining @ [first, ..] = &batch[current.len()..] {
+            let request = etcdserverpb::RangeRequest {
+                key: first.key.clone(),
+                range_end: range_end.clone(),
+                limit: remaining.len() as i64,
+                ..Default::default()
+            };
+            let page = self.client.range(&request).map_err(RecoverError::Read)?;
+
+            let covered = match page.kvs.last().filter(|_| page.more) {
+                Some(last) => remaining.partition_point(|kv| kv.key <= last.key),
+                None => remaining.len(),
+            };
+            current.extend(remaining[..covered].iter().map(|archived| {
+                let index = page.kvs.binary_search_by(|kv| kv.key.cmp(&archived.key));
+                index.ok().map(|index| page.kvs[index].clone())
+            }));
         }
-        self.client.get_all(&keys).map_err(RecoverError::Read)
+        Ok(current)
     }
 
     fn write(&self, puts: &[GuardedPut], done: &mut Report) -> Result<()> {
