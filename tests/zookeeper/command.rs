@@ -166,7 +166,7 @@ fn zkserver_symlink_is_drop_in_replacement() {
     let plain = dir.path().join("zookeeper");
     symlink(quorate_binary(), &plain).expect("create symlink");
     let help = Command::new(&plain).arg("--help").output().expect("run zookeeper symlink");
-    assert!(String::from_utf8_lossy(&help.stdout).contains("start-foreground [ZOO.CFG]"));
+    assert!(String::from_utf8_lossy(&help.stdout).contains("start-foreground  Run the server"));
 }
 
 /// Passing krb5.conf to the library executes the process again, which would find the pipe empty.

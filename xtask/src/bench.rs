@@ -187,10 +187,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
         let text = page.text(&baseline.name, &compared, &floor) + build_footer(&program)?;
         let results = root().join("xtask/results");
         write(results.join(format!("{}.md", page.name)), &text)?;
-        write(
-            results.join(format!("{}.svg", page.name)),
-            &page.chart(&baseline.name, &compared),
-        )?;
+        write(results.join(format!("{}.svg", page.name)), &page.chart(&baseline.name, &compared))?;
         all_saved.push(saved);
     }
     if selected == ["cores"] {

@@ -16,8 +16,12 @@ use std::process::Command;
 pub(crate) const PREFIX: &str = "quorate-";
 
 /// The crates with a stable API, and their guides.
-const PUBLIC: [(&str, Option<&str>); 4] =
-    [("consensus", None), ("raft", None), ("zab", None), ("raft-node", Some("crates/raft-node/README.md"))];
+const PUBLIC: [(&str, Option<&str>); 4] = [
+    ("consensus", None),
+    ("raft", None),
+    ("zab", None),
+    ("raft-node", Some("crates/raft-node/README.md")),
+];
 
 /// The crates that `raft-node` needs.
 const INTERNAL: [&str; 7] =
