@@ -163,7 +163,7 @@ fn overwrite_and_delete_require_flags() {
             format!("{}/new", from.replace("127.0.0.1", "localhost")),
             "a tree cannot be copied into itself",
         ),
-        ("/a".to_owned(), to.clone(), "no server in connect string"),
+        ("/a".to_owned(), to.clone(), "cannot read /a"),
     ] {
         let rejected = run(&from, &to, &[]);
         assert!(
