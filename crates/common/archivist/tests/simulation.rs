@@ -2,10 +2,9 @@
 //!
 //! `QUORATE_BACKUP_SEEDS` sets the number of seeds, and `QUORATE_BACKUP_FIRST_SEED` the first.
 //!
-//! The test runs the members' decisions on a model of the log and of the
-//! store, with clock steps, lag, crashes, idle clusters, copies of the cluster, repeated
-//! recoveries, and slow, failed and late requests. The archive is copied at any moment, fills up,
-//! or becomes unreadable.
+//! The test runs the members' decisions on a model of the log and of the store, with clock steps,
+//! lag, crashes, idle clusters, copies of the cluster, repeated recoveries, and slow, failed and
+//! late requests. The archive is copied at any moment, fills up, or becomes unreadable.
 
 mod episodes;
 mod storage;
