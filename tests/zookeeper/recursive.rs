@@ -55,6 +55,18 @@ fn timeout_applies_to_each_request() {
     assert_fails(&zk(&silent, "get /t --timeout 2"), &["no response within 2 s"]);
 }
 
+#[test]
+fn closed_pipe_ends_a_listing_without_a_message() {
+    let ensemble = Ensemble::start(&[Kind::Quorate]);
+    let (reader, writer) = io::pipe().unwrap();
+    drop(reader);
+
+    let mut command = Command::new(quorate_binary());
+    command.args(["zk", "ls", "-R", "/", "--servers", &ensemble.hosts()]).stdout(writer);
+    let output = command.output().unwrap();
+    assert_eq!((output.status.code(), stderr_text(&output).as_str()), (Some(141), ""));
+}
+
 pub fn check_shapes(kind: Kind) {
     let ensemble = Ensemble::start(&[kind]);
     let (server, hosts) = (&ensemble.servers[0], &ensemble.hosts());

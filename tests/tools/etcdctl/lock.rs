@@ -111,6 +111,29 @@ fn signal_for_all_processes_is_not_repeated() {
 }
 
 #[test]
+fn command_keeps_the_lock_through_a_hangup() {
+    let (_cluster, shell) = start(&[Kind::Quorate]);
+    // The shell cannot trap a signal that `nohup` ignores.
+    let script = "exec 2> /dev/null; trap 'echo hangup' HUP; trap 'exit 7' INT
+        cut -d' ' -f5 /proc/$$/stat; while :; do sleep 0.01; done";
+    fs::write(shell.dir.path().join("job"), script).expect("write the script");
+
+    for (launcher, hangups) in [("env --default-signal=HUP", 1), ("nohup", 0)] {
+        let holder = shell.spawn(&format!("setsid {launcher} etcdctl lock l -- bash job"));
+        holder.wait_for("\n");
+        let group = holder.printed().trim().to_owned();
+
+        shell.run(&format!("kill -HUP -{group}"));
+        wait("the trap", || holder.printed().matches("hangup").count() >= hangups);
+        shell.run(&format!("kill -INT {group}"));
+        let stdout = holder.stdout.clone();
+        assert_eq!(holder.exit_code(), Some(7), "{launcher}");
+        let output = fs::read_to_string(stdout).expect("read the output");
+        assert_eq!(output.matches("hangup").count(), hangups, "{launcher}");
+    }
+}
+
+#[test]
 fn command_survives_a_leader_change_and_may_leave_a_service_running() {
     let (mut cluster, shell) = start(&[Kind::Quorate; 3]);
     let script = "exec 9> busy; flock 9; mkfifo done quit; cat quit & echo; cat done";

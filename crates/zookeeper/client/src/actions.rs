@@ -344,7 +344,11 @@ pub(super) fn read_input(action: &ZkSubcommand) -> Result<Bytes> {
     Ok(Bytes::from(input))
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("cannot write to standard output: {0}")]
+pub(super) struct OutputError(pub(super) std::io::Error);
+
 /// Writes to stdout. Fails if the reader has closed the pipe.
 pub(super) fn print(output: &(impl AsRef<[u8]> + ?Sized)) -> Result<()> {
-    cli::text::write_stdout(output.as_ref()).context("cannot write to standard output")
+    Ok(cli::text::write_stdout(output.as_ref()).map_err(OutputError)?)
 }

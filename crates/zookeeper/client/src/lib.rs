@@ -131,6 +131,13 @@ fn run_resolved(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Exit
 }
 
 fn report_failure(action: &ZkSubcommand, error: &anyhow::Error) -> ExitCode {
+    if let Some(actions::OutputError(error)) = error.downcast_ref()
+        && error.kind() == std::io::ErrorKind::BrokenPipe
+    {
+        // A shell's status for SIGPIPE, as in etcd's commands.
+        return 141.into();
+    }
+
     eprintln!("quorate zk: {error:#}");
     if matches!(action, ZkSubcommand::Status { check: true }) {
         health::EXIT_UNKNOWN.into()

@@ -58,8 +58,8 @@ enum Message {
 
 struct Socket(Lines<BufReader<UnixStream>>);
 
-/// Runs the command until it exits, or stops it and returns the reason. Passes on SIGTERM and
-/// SIGINT, and keeps the lock while the command handles them.
+/// Runs the command until it exits, or stops it and returns the reason. Passes on SIGTERM,
+/// SIGINT and SIGHUP, and keeps the lock while the command handles them.
 pub(super) async fn run(
     command: &[OsString],
     variables: &[(&str, OsString)],
@@ -67,15 +67,8 @@ pub(super) async fn run(
     loss: impl Future<Output = Loss>,
 ) -> Result<Result, Loss> {
     let mut descendants = Descendants::track();
-    let started = signal(SignalKind::terminate()).and_then(|terminate| {
-        Ok((
-            terminate,
-            signal(SignalKind::interrupt())?,
-            Witness::start()?,
-            spawn(command, variables)?,
-        ))
-    });
-    let (mut terminate, mut interrupt, mut witness, (mut guard, mut socket)) = match started {
+    let started = Witness::start().and_then(|witness| Ok((witness, spawn(command, variables)?)));
+    let (mut witness, (mut guard, mut socket)) = match started {
         Ok(started) => started,
         Err(error) => return Ok(Err(Error::failed(format!("cannot start the command: {error}")))),
     };
@@ -99,11 +92,8 @@ pub(super) async fn run(
                 };
                 Message::Deadlines(Duration::ZERO, on_clock(kill_at))
             }
-            _ = terminate.recv() => {
-                Message::Signal(Signal::TERM, witness.has_received(Signal::TERM).await)
-            }
-            _ = interrupt.recv() => {
-                Message::Signal(Signal::INT, witness.has_received(Signal::INT).await)
+            signal = witness.next_signal() => {
+                Message::Signal(signal, witness.has_received(signal).await)
             }
         };
         socket.send(message).await;
@@ -182,6 +172,7 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
         Ok(child) => descendants.command = Pid::from_raw(child.id().cast_signed()),
         Err(error) => return error.raw_os_error().map(Message::NotStarted).ok_or(error),
     }
+    let _hangups = signal(SignalKind::hangup());
     let group = rustix::process::getpgrp();
     // If this fails, the guard only shares the signals of the terminal.
     let _ = rustix::process::setpgid(None, None);
@@ -226,7 +217,7 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
             }
             (Some(Message::Signal(signal, is_shared)), _) => {
                 descendants.signal_outside(signal, is_shared.then_some(group));
-                if matches!(phase, Phase::Running | Phase::Signaled(Signal::INT)) {
+                if matches!(phase, Phase::Running | Phase::Signaled(Signal::INT | Signal::HUP)) {
                     phase = Phase::Signaled(signal);
                 }
             }
@@ -252,7 +243,7 @@ enum Phase {
 impl Phase {
     /// Sends SIGTERM unless it has been sent: a second one would interrupt the cleanup.
     fn terminate(self, descendants: &Descendants, next: Phase) -> Phase {
-        if matches!(self, Phase::Running | Phase::Signaled(Signal::INT)) {
+        if matches!(self, Phase::Running | Phase::Signaled(Signal::INT | Signal::HUP)) {
             descendants.signal(Signal::TERM);
         }
         next
