@@ -2,6 +2,7 @@
 //! rolling restart.
 //!
 //! Each scrape stands for one minute, so `promtool` applies the rules' own windows and durations.
+//! The latency alerts may fire, because they depend on the machine.
 
 use crate::support::prometheus::chart_file;
 use crate::support::zookeeper::client::{Client, PERSISTENT, create, set};

@@ -172,6 +172,7 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
         Ok(child) => descendants.command = Pid::from_raw(child.id().cast_signed()),
         Err(error) => return error.raw_os_error().map(Message::NotStarted).ok_or(error),
     }
+    // An earlier handler would undo `nohup` for the command.
     let _hangups = signal(SignalKind::hangup());
     let group = rustix::process::getpgrp();
     // If this fails, the guard only shares the signals of the terminal.
