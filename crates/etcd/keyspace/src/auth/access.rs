@@ -5,20 +5,22 @@ use crate::leases::Leases;
 use crate::{KeyspaceError, PasswordHash, Query};
 use alloc::collections::BTreeMap;
 use bytes::Bytes;
+use core::ops::RangeInclusive;
 
 /// A member's copy of the users and roles, with the age of each password. It is not replicated.
 #[derive(Debug)]
 pub struct AccessRules {
     store: AuthStore,
-    /// The earliest auth revision at which each password can have been set. Lacks the passwords
-    /// that it started with.
-    password_revisions: BTreeMap<Bytes, u64>,
+    /// The auth revisions at which each password can have been set.
+    password_revisions: BTreeMap<Bytes, RangeInclusive<u64>>,
 }
 
 impl AccessRules {
     /// The rules of a member that starts with `store`.
     pub fn new(store: &AuthStore) -> AccessRules {
-        AccessRules { store: store.clone(), password_revisions: BTreeMap::new() }
+        let password_revisions =
+            store.users.keys().map(|name| (name.clone(), 0..=store.revision)).collect();
+        AccessRules { store: store.clone(), password_revisions }
     }
 
     /// The rules after any number of changes. It compares the states, because a snapshot skips the
@@ -30,24 +32,25 @@ impl AccessRules {
                 .users
                 .get(name)
                 .is_some_and(|previous| previous.password == user.password);
-            let revision =
-                if is_same { *self.password_revisions.get(name)? } else { self.store.revision + 1 };
-            Some((name.clone(), revision))
+            let known = self.password_revisions.get(name).filter(|_| is_same).cloned();
+            (name.clone(), known.unwrap_or(self.store.revision + 1..=store.revision))
         };
         AccessRules {
             store: store.clone(),
-            password_revisions: store.users.iter().filter_map(password_revision).collect(),
+            password_revisions: store.users.iter().map(password_revision).collect(),
         }
     }
 
     /// Whether the user was deleted or got a new password after authenticating at this auth
     /// revision.
     pub fn is_login_revoked(&self, user: &Bytes, revision: u64) -> bool {
-        if self.store.users.contains_key(user) {
-            self.password_revisions.get(user).is_some_and(|changed| revision < *changed)
-        } else {
-            revision < self.store.revision
-        }
+        revision < self.password_revisions.get(user).map_or(self.store.revision, |set| *set.start())
+    }
+
+    /// Whether the user has had the same password since this auth revision. A member does not know
+    /// that for the time before its start, or for the entries that a snapshot skipped.
+    pub fn has_kept_password(&self, user: &Bytes, revision: u64) -> bool {
+        self.password_revisions.get(user).is_some_and(|set| revision >= *set.end())
     }
 
     /// The hash of a user's current password.
@@ -94,5 +97,21 @@ mod tests {
         );
         assert_eq!(revoked(8), [false, false, true, true]);
         assert_eq!(revoked(9), [false; 4]);
+    }
+
+    #[test]
+    fn a_password_counts_as_kept_only_since_the_member_saw_it() {
+        let rules = AccessRules::new(&store(5, &[("same", "1"), ("changed", "1")]))
+            .updated(&store(8, &[("same", "1"), ("changed", "2")]))
+            .updated(&store(9, &[("same", "1"), ("changed", "2")]));
+
+        let kept = |revision| {
+            ["same", "changed", "unknown"]
+                .map(|user| rules.has_kept_password(&user.into(), revision))
+        };
+        assert_eq!(kept(4), [false; 3]);
+        assert_eq!(kept(5), [true, false, false]);
+        assert_eq!(kept(7), [true, false, false]);
+        assert_eq!(kept(8), [true, true, false]);
     }
 }

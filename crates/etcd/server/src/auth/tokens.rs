@@ -153,11 +153,12 @@ impl Authenticator {
         if let TokenKind::Jwt(keys) = &self.kind {
             let Some((name, revision)) = keys.user_of(token) else { return TokenLookup::Invalid };
             // A member does not know when the passwords that it started with were set, so the token
-            // names its password.
+            // names its password. Go's tokens do not, and their clients must log in again.
             let has_old_password = revision < self.revision()
-                && keys
-                    .password_id_of(token)
-                    .is_some_and(|issued_for| issued_for != self.password_id(&name));
+                && match keys.password_id_of(token) {
+                    Some(issued_for) => issued_for != self.password_id(&name),
+                    None => !self.rules.borrow().has_kept_password(&name, revision),
+                };
             if has_old_password || self.is_login_revoked(&name, revision) {
                 return TokenLookup::Invalid;
             }
@@ -278,6 +279,21 @@ mod tests {
         Authenticator::new(TokenKind::Simple, ttl, &AuthStore::default())
     }
 
+    fn store(revision: u64, password: &'static str) -> AuthStore {
+        let alice = keyspace::User {
+            password: keyspace::PasswordHash(password.into()),
+            ..Default::default()
+        };
+        let users = [("alice".into(), alice)].into_iter().collect();
+        AuthStore { revision, users, ..AuthStore::default() }
+    }
+
+    fn with_jwts(revision: u64, password: &'static str) -> Authenticator {
+        let ttl = Duration::from_secs(600);
+        let keys = crate::auth::JwtKeys::new("HS256", None, Some(&[b's'; 64]), ttl).unwrap();
+        Authenticator::new(TokenKind::Jwt(keys.into()), Duration::ZERO, &store(revision, password))
+    }
+
     fn log_in(authenticator: &Authenticator, user: &'static str) -> String {
         let token = authenticator.generate_prefix();
         authenticator.apply(
@@ -330,17 +346,6 @@ mod tests {
 
     #[test]
     fn retained_login_outlasts_its_token_but_not_its_password() {
-        let store = |revision, password: &'static str| {
-            let alice = keyspace::User {
-                password: keyspace::PasswordHash(password.into()),
-                ..Default::default()
-            };
-            AuthStore {
-                revision,
-                users: [("alice".into(), alice)].into_iter().collect(),
-                ..AuthStore::default()
-            }
-        };
         let authenticator =
             Authenticator::new(TokenKind::Simple, Duration::from_secs(600), &store(1, "old"));
         let token = log_in(&authenticator, "alice");
@@ -360,28 +365,32 @@ mod tests {
 
     #[test]
     fn restarted_member_rejects_a_jwt_of_an_earlier_password() {
-        let start = |revision, password: &'static str| {
-            let alice = keyspace::User {
-                password: keyspace::PasswordHash(password.into()),
-                ..Default::default()
-            };
-            let store = AuthStore {
-                revision,
-                users: [("alice".into(), alice)].into_iter().collect(),
-                ..AuthStore::default()
-            };
-            let keys =
-                crate::auth::JwtKeys::new("HS256", None, Some(b"secret"), Duration::from_secs(600))
-                    .unwrap();
-            Authenticator::new(TokenKind::Jwt(keys.into()), Duration::ZERO, &store)
-        };
-        let token = start(1, "old").issue_token(&Bytes::new(), "alice", 1, 7).unwrap();
+        let token = with_jwts(1, "old").issue_token(&Bytes::new(), "alice", 1, 7).unwrap();
 
         assert_eq!(
-            start(2, "old").lookup(&token),
+            with_jwts(2, "old").lookup(&token),
             TokenLookup::User { name: "alice".into(), revision: Some(1) }
         );
-        assert_eq!(start(2, "new").lookup(&token), TokenLookup::Invalid);
+        assert_eq!(with_jwts(2, "new").lookup(&token), TokenLookup::Invalid);
+    }
+
+    #[test]
+    fn jwt_with_the_claims_of_go_does_not_outlast_its_password() {
+        // Alice's token of auth revision 7.
+        let mut tokens = include_str!("jwt/keys/tokens.txt").lines();
+        let token = tokens.find_map(|line| line.strip_prefix("HS256 ")).unwrap();
+        let valid = TokenLookup::User { name: "alice".into(), revision: Some(7) };
+
+        let running = with_jwts(7, "old");
+        running.apply(&store(8, "old"), Vec::new());
+        assert_eq!(running.lookup(token), valid);
+
+        let restarted = with_jwts(8, "new");
+        assert_eq!(restarted.lookup(token), TokenLookup::Invalid);
+
+        let caught_up = with_jwts(5, "old");
+        caught_up.apply(&store(8, "new"), Vec::new());
+        assert_eq!(caught_up.lookup(token), TokenLookup::Invalid);
     }
 
     #[test]
