@@ -2,7 +2,7 @@
 //! rolling restart.
 //!
 //! Each scrape stands for one minute, so `promtool` applies the rules' own windows and durations.
-//! The latency alerts may fire, because they depend on the machine.
+//! The latency alerts depend on the machine, so they may fire unless it is known to be idle.
 
 use crate::support::prometheus::chart_file;
 use crate::support::zookeeper::client::{Client, PERSISTENT, create, set};
@@ -27,6 +27,11 @@ const OUTAGE_MINUTES: usize = 7;
 /// The problems and alerts that a busy or full test machine rightly causes.
 const MACHINE_PROBLEMS: [&str; 4] = ["slow_disk", "disk_stalled", "slow_link", "disk_low"];
 const MACHINE_ALERTS: &str = ".*(Slow|Durations|RequestsWait).*";
+
+/// `cargo xtask prove diagnosis` sets this variable.
+fn is_machine_idle() -> bool {
+    std::env::var_os("QUORATE_TEST_IDLE_MACHINE").is_some()
+}
 
 #[test]
 fn no_etcd_alert_fires_on_a_healthy_cluster() {
@@ -155,7 +160,8 @@ impl Recording {
             for line in text.unwrap_or_default().lines().chain([up.as_str()]) {
                 let Some((series, value)) = line.rsplit_once(' ') else { continue };
                 let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
-                let is_ignored = MACHINE_PROBLEMS.iter().any(|kind| labels.contains(kind));
+                let is_ignored =
+                    !is_machine_idle() && MACHINE_PROBLEMS.iter().any(|kind| labels.contains(kind));
                 if self.metrics.contains(name) && !is_ignored {
                     let target = format!(r#"job="{}",instance="{index}""#, self.product);
                     samples.insert(format!("{name}{{{target},{labels}"), value.to_owned());
@@ -187,9 +193,9 @@ impl Recording {
             json!({"series": series, "values": values.collect::<Vec<_>>().join(" ")})
         });
 
-        let fired = format!(
-            r#"max_over_time(ALERTS{{alertstate="firing",alertname!~"{MACHINE_ALERTS}"}}[1d])"#
-        );
+        let ignored = if is_machine_idle() { "" } else { MACHINE_ALERTS };
+        let fired =
+            format!(r#"max_over_time(ALERTS{{alertstate="firing",alertname!~"{ignored}"}}[1d])"#);
         let firing =
             r#"group by (alertname, severity) (ALERTS{alertstate="firing",kind="member_down"})"#;
         let expected = format!(r#"{{alertname="{alert}",severity="warning"}}"#);

@@ -156,6 +156,23 @@ fn strict_check_fails_only_on_warnings() {
 }
 
 #[test]
+fn directory_that_is_not_writable_is_only_a_warning() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    // Not even root can create a directory behind a dangling link.
+    let link = root.path().join("volume");
+    std::os::unix::fs::symlink("unmounted", &link).expect("create link");
+    let data = link.join("data").display().to_string();
+
+    for (name, text) in [
+        ("zoo.cfg", format!("dataDir={data}\nclientPort=0\n")),
+        ("etcd.yml", format!("name: m1\ndata-dir: {data}\n")),
+    ] {
+        let report = stdout(&check(&[&write_file(root.path(), name, &text)], &[]));
+        assert!(report.contains(&format!("warning: {data} is not writable")), "{report}");
+    }
+}
+
+#[test]
 fn check_reports_the_flags_that_only_the_running_java_server_has() {
     let root = tempfile::tempdir().expect("create temp dir");
     let text = format!(

@@ -73,11 +73,14 @@ pub(super) static STAGES: [Stage; 31] = [
     }),
     // On an overloaded machine, members report real problems.
     stage("diagnosis", |options| {
-        ignored(
-            options,
-            || test::install_tools(test::FAULT_TOOLS),
-            &["--test-threads=2", "scenarios::diagnosis::"],
-        )
+        test::install_tools(test::FAULT_TOOLS)?;
+        let filter = [
+            "--include-ignored",
+            "--test-threads=2",
+            "scenarios::diagnosis::",
+            "deployment::alerts_on_members::",
+        ];
+        processes(options, &filter, &[("QUORATE_TEST_IDLE_MACHINE", "true")])
     }),
     stage("backup", |options| {
         test::install_tools(test::FAULT_TOOLS)?;
