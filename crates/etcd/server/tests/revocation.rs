@@ -3,6 +3,8 @@
 use crate::auth_port::{AuthChannel, authenticate, enable_auth, with_token};
 use crate::membership::until;
 use crate::support::Cluster;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use etcd_server::{Config, TokenKind};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::authpb::Permission;
@@ -17,6 +19,7 @@ use etcd_wire::pb::v3electionpb::LeaderRequest;
 use etcd_wire::pb::v3electionpb::election_client::ElectionClient;
 use etcd_wire::pb::v3lockpb::LockRequest;
 use etcd_wire::pb::v3lockpb::lock_client::LockClient;
+use tls::crypto::Hash;
 use tokio::sync::mpsc;
 use tonic::Code;
 use tonic::codegen::tokio_stream::{self, wrappers::UnboundedReceiverStream};
@@ -92,6 +95,15 @@ fn token_kinds() -> [TokenKind; 2] {
     )
     .unwrap();
     [TokenKind::Simple, jwt]
+}
+
+/// Signs a token for `root` with Go's claims, and the secret of [`token_kinds`].
+fn jwt_of_go(revision: u64) -> String {
+    let claims = format!(r#"{{"revision":{revision},"username":"root"}}"#);
+    let parts = [r#"{"alg":"HS256","typ":"JWT"}"#, claims.as_str()];
+    let message = parts.map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
+    let signature = Hash::Sha256.hmac(b"secret", message.as_bytes()).unwrap();
+    format!("{message}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
 
 /// Creates a watcher for each key, on one stream. Their ids count from 0.
@@ -297,4 +309,35 @@ async fn denied_compaction_is_reported_until_one_succeeds() {
         .await
         .unwrap_err();
     assert!(is_reported().await);
+}
+
+#[tokio::test]
+async fn jwt_of_go_from_before_a_restart_renews_leases_but_does_not_administer() {
+    let [_, jwt] = token_kinds();
+    let mut fixture = Fixture::start(jwt).await;
+    let status = fixture.auth().await.auth_status(pb::AuthStatusRequest {}).await.unwrap();
+    let token = jwt_of_go(status.into_inner().auth_revision);
+    let request = pb::LeaseGrantRequest { ttl: 600, id: 0 };
+    let mut leases = LeaseClient::new(with_token(&fixture.channel, Some(&token)));
+    let id = leases.lease_grant(request).await.unwrap().into_inner().id;
+
+    fixture.change_another_user().await;
+    let mut auth = AuthClient::new(with_token(&fixture.channel, Some(&token)));
+    auth.user_list(pb::AuthUserListRequest {}).await.unwrap();
+
+    // The member forgets whose password the change concerned.
+    fixture.cluster.stop(0).await;
+    fixture.cluster.run(0).await;
+    fixture.channel = fixture.cluster.client(0).channel;
+    fixture.token("root").await;
+    let root = with_token(&fixture.channel, Some(&token));
+
+    let users = AuthClient::new(root.clone()).user_list(pb::AuthUserListRequest {}).await;
+    assert_eq!(users.unwrap_err().code(), Code::Unauthenticated);
+    let snapshot = MaintenanceClient::new(root.clone()).snapshot(pb::SnapshotRequest {}).await;
+    assert_eq!(snapshot.unwrap_err().code(), Code::Unauthenticated);
+
+    let requests = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+    let renewals = LeaseClient::new(root).lease_keep_alive(requests).await.unwrap();
+    assert_eq!(renewals.into_inner().message().await.unwrap().unwrap().ttl, 600);
 }

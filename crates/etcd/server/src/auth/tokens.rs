@@ -153,12 +153,11 @@ impl Authenticator {
         if let TokenKind::Jwt(keys) = &self.kind {
             let Some((name, revision)) = keys.user_of(token) else { return TokenLookup::Invalid };
             // A member does not know when the passwords that it started with were set, so the token
-            // names its password. Go's tokens do not, and their clients must log in again.
+            // names its password.
             let has_old_password = revision < self.revision()
-                && match keys.password_id_of(token) {
-                    Some(issued_for) => issued_for != self.password_id(&name),
-                    None => !self.rules.borrow().has_kept_password(&name, revision),
-                };
+                && keys
+                    .password_id_of(token)
+                    .is_some_and(|issued_for| issued_for != self.password_id(&name));
             if has_old_password || self.is_login_revoked(&name, revision) {
                 return TokenLookup::Invalid;
             }
@@ -204,6 +203,16 @@ impl Authenticator {
             }
             Some(login) => TokenLookup::User { name: login.user.clone(), revision: None },
         }
+    }
+
+    /// Whether a token may have been issued for an earlier password, although [`Self::lookup`]
+    /// accepts it. That is possible for Go's JWTs, which do not name their password.
+    pub(crate) fn may_have_old_password(&self, token: &str) -> bool {
+        let TokenKind::Jwt(keys) = &self.kind else { return false };
+        let Some((name, revision)) = keys.user_of(token) else { return false };
+        revision < self.revision()
+            && keys.password_id_of(token).is_none()
+            && !self.rules.borrow().has_kept_password(&name, revision)
     }
 
     fn is_login_revoked(&self, user: &Bytes, revision: u64) -> bool {
@@ -375,22 +384,21 @@ mod tests {
     }
 
     #[test]
-    fn jwt_with_the_claims_of_go_does_not_outlast_its_password() {
+    fn jwt_of_go_is_in_doubt_if_the_member_missed_a_change() {
         // Alice's token of auth revision 7.
         let mut tokens = include_str!("jwt/keys/tokens.txt").lines();
         let token = tokens.find_map(|line| line.strip_prefix("HS256 ")).unwrap();
-        let valid = TokenLookup::User { name: "alice".into(), revision: Some(7) };
 
         let running = with_jwts(7, "old");
         running.apply(&store(8, "old"), Vec::new());
-        assert_eq!(running.lookup(token), valid);
+        assert!(!running.may_have_old_password(token));
 
         let restarted = with_jwts(8, "new");
-        assert_eq!(restarted.lookup(token), TokenLookup::Invalid);
+        assert!(restarted.may_have_old_password(token));
 
         let caught_up = with_jwts(5, "old");
         caught_up.apply(&store(8, "new"), Vec::new());
-        assert_eq!(caught_up.lookup(token), TokenLookup::Invalid);
+        assert!(caught_up.may_have_old_password(token));
     }
 
     #[test]

@@ -25,7 +25,7 @@ use crate::shared::handle::{
 use crate::shared::views::ViewSender;
 use bytes::Bytes;
 use etcd_wire::error::KnownError;
-use keyspace::{Caller, Command, KeyspaceResponse, PermissionQuery, Query};
+use keyspace::{AuthRequest, Caller, Command, KeyspaceResponse, PermissionQuery, Query};
 use replica::Rejection;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -320,6 +320,11 @@ impl CallerContext {
     /// Attaches the caller's identity to a command. If members might disagree about its
     /// permissions, checks them locally first.
     async fn authorize_command(&self, command: Command) -> Result<Command, Status> {
+        if let Command::Auth(request) = &command
+            && !matches!(request, AuthRequest::Authenticate { .. } | AuthRequest::Status)
+        {
+            self.require_current_password()?;
+        }
         if self.authenticator.has_alarm() || command.authorization_may_diverge() {
             self.require(PermissionQuery::Write(Box::new(command.clone()))).await?;
         }
@@ -330,6 +335,17 @@ impl CallerContext {
             }
             _ => command,
         })
+    }
+
+    /// Guards administrative requests against a token whose password may have changed. Other
+    /// requests accept it, because a client that cannot authenticate again would lose its leases.
+    fn require_current_password(&self) -> Result<(), Status> {
+        match &self.credentials.token {
+            Some(token) if self.authenticator.may_have_old_password(token) => {
+                Err(known_error(KnownError::InvalidAuthToken))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Checks that the caller may read the member list, the status or the alarms.
@@ -362,6 +378,10 @@ impl CallerContext {
                 if caller.is_anonymous() { Err(known_error(KnownError::UserEmpty)) } else { Ok(()) }
             }
             Some(CallerIdentity { user, revision }) => {
+                if permission == PermissionQuery::Root {
+                    self.require_current_password()?;
+                }
+
                 let query = Query::AsUser {
                     user,
                     revision,
