@@ -134,6 +134,22 @@ fn command_keeps_the_lock_through_a_hangup() {
 }
 
 #[test]
+fn exit_of_the_command_does_not_signal_a_stopped_process_of_the_caller() {
+    let (_cluster, shell) = start(&[Kind::Quorate]);
+    // The command exits once its guard has left the process group.
+    let job = "until [ $(cut -d' ' -f5 /proc/$PPID/stat) = $PPID ]; do sleep 0.01; done";
+    let service = "sleep 600 > /dev/null 2>&1 & kill -STOP $!
+        state() { cut -d' ' -f3 /proc/$!/stat; }
+        until [ $(state) = T ]; do sleep 0.01; done
+        etcdctl lock l -- bash job; state; kill -9 $!; exit 0";
+    for (name, script) in [("job", job), ("service", service)] {
+        fs::write(shell.dir.path().join(name), script).expect("write the script");
+    }
+
+    assert_eq!(shell.run("setsid --wait bash service"), "T\n");
+}
+
+#[test]
 fn command_survives_a_leader_change_and_may_leave_a_service_running() {
     let (mut cluster, shell) = start(&[Kind::Quorate; 3]);
     let script = "exec 9> busy; flock 9; mkfifo done quit; cat quit & echo; cat done";

@@ -7,7 +7,9 @@
 //! ```
 //!
 //! The guard's standard input is a socket to `etcdctl`, and its end stops the command. The command
-//! stays in the process group of `etcdctl`. The guard leaves it, to be out of reach of Ctrl-Z.
+//! stays in the process group of `etcdctl`. The guard leaves it, to be out of reach of Ctrl-Z. It
+//! also leaves the session: otherwise the command's exit could orphan the group, whose stopped
+//! processes would then receive SIGHUP (_exit(2)).
 
 use super::descendants::Descendants;
 use super::tenure::{Loss, TERMINATION_TIMEOUT, Tenure};
@@ -176,7 +178,7 @@ async fn guard(command: &[OsString], socket: &mut Socket) -> io::Result<Message>
     let _hangups = signal(SignalKind::hangup());
     let group = rustix::process::getpgrp();
     // If this fails, the guard only shares the signals of the terminal.
-    let _ = rustix::process::setpgid(None, None);
+    let _ = rustix::process::setsid();
 
     let mut phase = Phase::Running;
     let mut is_connected = true;
