@@ -321,6 +321,11 @@ impl Cluster {
         };
         members.iter().map(tail).collect()
     }
+
+    /// Lets the test pass although the disk faults so far have delayed no sync.
+    pub fn allow_ineffective_sync_delays(&self) {
+        self.shims.iter().for_each(Shim::allow_ineffective_delay);
+    }
 }
 
 impl Drop for Cluster {

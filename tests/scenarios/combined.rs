@@ -109,6 +109,9 @@ fn random_pairs_of_faults(product: Product) {
             }
             failures.extend(backup.finish().err().map(|finding| finding.to_string()));
             checkers::files(&mut scenario.cluster).unwrap();
+
+            // The other fault of a pair may have kept the member with the slow disk from syncing.
+            scenario.cluster.allow_ineffective_sync_delays();
         }
         assert!(failures.is_empty(), "{}", failures.join("\n"));
     });

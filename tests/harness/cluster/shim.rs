@@ -45,6 +45,11 @@ impl Shim {
         self.set(0, milliseconds);
     }
 
+    /// Exempts the delays so far from [`Shim::was_delay_ineffective`].
+    pub fn allow_ineffective_delay(&self) {
+        self.has_set_sync_delay.store(false, Ordering::Relaxed);
+    }
+
     pub fn set_clock_offset(&self, seconds: i64) {
         self.set(1, seconds);
     }
