@@ -2,7 +2,9 @@
 //! the docs exists.
 
 use crate::support::pages::{Shell, commands, page, pages};
-use crate::support::{free_base_port, network, peer, quorate_binary, stderr_text, wait, zookeeper};
+use crate::support::{
+    free_base_port, network, peer, peers_dir, quorate_binary, stderr_text, wait, zookeeper,
+};
 use regex::Regex;
 use std::process::Command;
 
@@ -122,7 +124,11 @@ fn run_examples(is_selected: fn(&str) -> bool) {
     lines.retain(|line| is_selected(line));
     assert!(!lines.is_empty(), "found no commands; has the page's format changed?");
 
+    // `bench` looks for the originals in `./target` if the binary is installed elsewhere.
     let mut shell = Shell::open(&text);
+    std::fs::create_dir(shell.path("target")).expect("create directory");
+    std::os::unix::fs::symlink(peers_dir(), shell.path("target/peers")).expect("create symlink");
+
     for line in &lines {
         shell.run(line);
     }

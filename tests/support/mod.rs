@@ -32,7 +32,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 pub use launcher::etcd::Addresses;
-pub use originals::peer;
+pub use originals::{peer, peers_dir};
 pub use port_layout::free_base_port;
 pub use ports::free_ports;
 pub use skip::skip;
